@@ -17,7 +17,7 @@ everything+=(--config profile.dev.package.validit.debug-assertions=false)
 first_tests=(--locked --workspace --test suite --test integration)
 # Most tests of nodes wait half of their time.
 threads=$((2 * $(nproc)))
-baselines=(8900afc 2d6b887)
+baselines=(8900afc 2d6b887 588dd32)
 # Flags from outside would replace those of .cargo/config.toml and compile everything anew.
 unset RUSTFLAGS RUSTDOCFLAGS
 export CARGO_TERM_PROGRESS_WHEN=never PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} PATH=$PATH:/usr/sbin

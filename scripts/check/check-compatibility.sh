@@ -3,7 +3,7 @@
 # docs/adr/027-rust-source-compatibility.md has the rules.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-baseline=${1:-2d6b887}
+baseline=${1:-588dd32}
 commit=$(git rev-parse --verify --quiet "$baseline^{commit}") ||
     { echo "this clone has no commit $baseline: fetch its whole history first (git fetch --unshallow --tags)" >&2; exit 2; }
 # cargo-semver-checks does not follow the re-exports of `node`, so the crates behind it are listed too.
@@ -30,6 +30,7 @@ write_programs() {
     rm -rf "$programs"
     mkdir -p "$programs"/{client,paths/src}
     cp -r "$old"/examples/{ledger,deadlines} Cargo.lock "$programs"
+    [ ! -e "$old/examples/test_cluster.rs" ] || cp "$old/examples/test_cluster.rs" "$programs"
     cp -r "$old/client/examples" "$programs/client"
     cp "$(find "$old/node/tests" -name public_paths.rs)" "$programs/paths/src/lib.rs"
     {

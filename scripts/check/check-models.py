@@ -2,6 +2,7 @@
 """Compares the models of each client with a full fold, while events expire, are erased, removed and lost.
 
 It also counts what commands read: cached models and retries only what is new, and each attempt with one barrier.
+The snapshots and checkpoints that the clients of earlier releases have stored must still be used.
 """
 
 import json
@@ -18,14 +19,20 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 
-from client_folders import parser_of_languages
+from client_folders import ROOT, parser_of_languages
 from commanders import Attempt, Commander, append_payments, create_payments
 from local_nodes import Nodes, free_addresses, user_environment, wait_until
+from projectors import compare_with_log
 
 
 def require(one: Commander, what: str, holds: bool, found: object) -> None:
     if not holds:
         sys.exit(f"{one.language}: expected {what}, but found {found}")
+
+
+def amounts_in(nodes: Nodes) -> list[int]:
+    lines = nodes.program.output("read", "payments", "account=a").splitlines()
+    return [json.loads(line)["data"]["amount"] for line in lines]
 
 
 class Scene:
@@ -40,7 +47,7 @@ class Scene:
         self.nodes.start_missing(f"--metrics-listen={self.metrics}")
 
     def amounts(self) -> list[int]:
-        return [json.loads(line)["data"]["amount"] for line in self.run("read", "payments", "account=a").splitlines()]
+        return amounts_in(self.nodes)
 
     def pay(self, count: int = 1, **options: int) -> int:
         amounts = random.sample(range(2, 10**9), count)
@@ -184,12 +191,37 @@ def fold(amounts: list[int]) -> tuple[int, int]:
     return len(amounts), reduce(lambda digest, amount: (digest * 31 + amount) % 1_000_000_007, amounts, 0)
 
 
+def resume(release: Path, tidemark: Path, languages: list[str]) -> None:
+    """Today's node and clients continue with what a release has stored."""
+    with ExitStack() as at_end:
+        directory = Path(at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-models-")))
+        shutil.unpack_archive(release / "sqlite.tar.gz", directory)
+        nodes = at_end.enter_context(Nodes(tidemark, directory, 1))
+        program = nodes.program
+        flags = [f"--config={release / 'configuration.toml'}", "--data-dir=data", "--engine=sqlite"]
+        nodes.nodes[1] = program.start("server", *flags, f"--listen={nodes.url}")
+        program.variables["TIDEMARK_TOKEN_FILE"] = str(directory / "data/admin.token")
+        wait_until("the node serves", lambda: program.run("count", "payments").returncode == 0)
+        append_payments(nodes, "a", [7, -7])
+        expected = fold(amounts_in(nodes))
+        variables = user_environment(tidemark, directory) | program.variables
+        for language in languages:
+            tables = (release / f"clients/{language}.sql").read_text()
+            with closing(Commander(language, directory, variables, tables)) as one, closing(one.projector):
+                seen = one.begin("a", 1)
+                require(one, f"{expected} from the snapshot of {release.name}", seen[:2] == expected and seen.folded < 10, seen)
+                one.projector.start()
+                compare_with_log(nodes, [one.projector])
+
+
 def main() -> None:
     parser = parser_of_languages(__doc__)
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
     random.seed(options.seed)
+    for tables in sorted(ROOT.glob("node/tests/fixtures/releases/*/clients")) or sys.exit("no release has client fixtures"):
+        resume(tables.parent, options.tidemark, options.languages)
     with ExitStack() as at_end:
         directory = Path(at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-models-")))
         scene = Scene(at_end.enter_context(Nodes(options.tidemark, directory, 1)))

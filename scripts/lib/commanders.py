@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from local_nodes import Nodes
-from projectors import Projector, Sqlite
+from projectors import CREATE, Projector, Sqlite
 
 
 class Attempt(NamedTuple):
@@ -24,9 +24,9 @@ class Attempt(NamedTuple):
 
 
 class Commander:
-    def __init__(self, language: str, directory: Path, variables: dict[str, str]) -> None:
+    def __init__(self, language: str, directory: Path, variables: dict[str, str], tables: str = CREATE) -> None:
         self.language = language
-        self.projector = Projector(language, Sqlite(directory / f"{language}.db"), variables)
+        self.projector = Projector(language, Sqlite(directory / f"{language}.db", tables), variables)
         self.start()
 
     def start(self) -> None:

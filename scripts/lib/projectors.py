@@ -25,11 +25,11 @@ Totals = dict[str, tuple[int, int, int]]
 
 
 class Sqlite:
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, tables: str = CREATE) -> None:
         self.target = str(file)
         with closing(sqlite3.connect(file)) as db:
             db.execute("PRAGMA journal_mode = WAL")
-            db.execute(CREATE)
+            db.executescript(tables)
 
     def totals(self) -> Totals | None:
         with closing(sqlite3.connect(self.target, timeout=60)) as db:

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Saves the data that one build writes into node/tests/fixtures/releases/NAME, for the tests of all later builds:
-# `release-fixture.sh PROGRAM NAME`. It runs only PROGRAM, and skips the commands that PROGRAM lacks.
+# `release-fixture.sh PROGRAM NAME`. It skips the commands that PROGRAM lacks.
 #
 #   configuration.toml                   what the nodes were started with
 #   sqlite.tar.gz, rocksdb.tar.gz        data directories: stopped in order, started again, and ended by SIGKILL
@@ -8,10 +8,11 @@
 #   backup.tidemark, export.ndjson.gz    of the first engine, if the program makes them
 #   ENGINE-USER.token                    the valid token of shop and the revoked one of kiosk, if it has users
 #   erasures.ndjson, unerased.tidemark   the record of an erasure and a backup from before it, if it erases
+#   clients/LANGUAGE.sql                 a projection with its checkpoint and a model's snapshot, if it has schemas
 #   metrics.txt                          names and kinds of metrics, if it has any
 #
 # `interfaces.txt` is written by the test of that name, in a checkout of the release. The import from Orisun needs a `python3`
-# with grpcio-tools.
+# with grpcio-tools. The clients are those of this checkout, as `make test-clients` builds them.
 set -euo pipefail
 [ $# -eq 2 ] || { echo "usage: scripts/release/release-fixture.sh PROGRAM NAME" >&2; exit 2; }
 program=$(realpath "$1")
@@ -117,12 +118,52 @@ trace() {
         -d '{"boundary": "traced", "events": [{"eventType": "Paid", "data": {"order": "o-1"}}]}'
 }
 import_orisun() {
-    coproc orisun { exec "$scripts/release/orisun-source.py" 127.0.0.1:17403; }
+    coproc orisun { exec "$scripts/orisun-source.py" 127.0.0.1:17403; }
     read -r <&"${orisun[0]}"
     "$program" import-orisun --from 127.0.0.1:17403 --boundary legacy --password-file - <<<unchecked
     kill $!
     wait $! || true
     "$program" put legacy Shipped order=o-0
+}
+# A strict boundary with a retired type, and its successor with former names.
+declare_schemas() {
+    "$program" boundary create wallet
+    echo '{"Paid": {"type": "object", "properties": {"account": {"type": "string"}, "sum": {"type": "integer"}}}}' >"$work/schemas.json"
+    "$program" type declare wallet "$work/schemas.json"
+    "$program" boundary change wallet --schemas strict
+    "$program" put wallet Paid account=a sum:=5
+    echo '{"Spent": {"type": "object", "x-formerly": ["Paid"], "x-attributes": ["tenant"], "required": ["amount"], "properties":
+        {"account": {"type": "string"}, "amount": {"type": "integer", "minimum": 1, "x-formerly": ["sum"]}}}}' >"$work/schemas.json"
+    "$program" type declare wallet "$work/schemas.json"
+    "$program" type retire wallet Paid 1
+    "$program" put wallet Spent account=a amount:=7 --attribute tenant=t-1
+}
+# Around the size from which SQLite keeps a value apart, and over several of its pages. The text does not compress.
+scan() {
+    local bytes
+    for bytes in 600 900 6000; do "$program" put scans Scanned "image=$(head -c $bytes /dev/urandom | base64 -w 0)"; done
+}
+# A request and a reaction to it.
+react() {
+    "$program" boundary create requests
+    cat >"$work/react.py" <<'PYTHON'
+from dataclasses import dataclass
+from tidemark_client import Client, Options, request_context
+
+@dataclass
+class Requested:
+    transfer: str
+
+@dataclass
+class Debited:
+    transfer: str
+
+with Client(Options.from_environment()) as client, request_context(correlation_id="r-17", user="u-4", metadata={"channel": "app"}):
+    written = client.save("requests", Requested("t-1"))
+    with request_context(causation_id=f"requests:{written.position}"):
+        client.save("requests", Debited("t-1"))
+PYTHON
+    (cd "$work" && "$scripts/../../clients/python/tasks" run react.py)
 }
 print() { # a command line whose output later programs must repeat
     printf '%s"%s":[%s]' "$comma" "$*" "$("$program" "$@" | paste -sd,)"
@@ -172,6 +213,11 @@ for engine in sqlite rocksdb; do
         for user in shop kiosk; do "$program" token create "$user" --expires never >"$out/$engine-$user.token"; done
         "$program" access enforce --yes
     fi >/dev/null
+    if can type declare; then
+        declare_schemas
+        "$program" boundary create scans
+        scan
+    fi >/dev/null
     end TERM
 
     start "$engine"
@@ -187,6 +233,11 @@ for engine in sqlite rocksdb; do
         erase "$engine"
         trace
         import_orisun
+    fi >/dev/null
+    if can type declare; then
+        scan
+        react
+        [ "$engine" != sqlite ] || "$scripts/client-fixtures.py" "$program" "$out/clients"
     fi >/dev/null
     if [ "$engine" = sqlite ] && can backup; then
         "$program" backup "${credentials[@]}" --to "$out/backup.tidemark" >/dev/null
@@ -215,6 +266,12 @@ for engine in sqlite rocksdb; do
             for boundary in clicks jobs; do print boundary show "$boundary" --json; done
             for write in $("$program" read people | jq -r .write_id); do print context people "$write" --json; done
             print read legacy --since 2024-01-01T00:00:09Z
+        fi
+        if can type declare; then
+            for boundary in wallet scans requests; do print read "$boundary"; done
+            print type show wallet Spent --json
+            print read requests --query _correlation_id=r-17
+            print context requests "$("$program" read requests --limit 1 | jq -r .position)" --chain --json
         fi
         echo '}'
     } >>"$out/$engine.json"

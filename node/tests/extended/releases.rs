@@ -19,8 +19,8 @@ use crate::support::{PATIENCE, own_host};
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Programs that wrote fixtures, and whether they had groups, backups, metrics and the like.
-const RELEASES: [(&str, bool); 4] =
-    [("5b369be", false), ("50a98eb", true), ("8900afc", true), ("2d6b887", true)];
+const RELEASES: [(&str, bool); 5] =
+    [("5b369be", false), ("50a98eb", true), ("8900afc", true), ("2d6b887", true), ("588dd32", true)];
 
 fn fixtures(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/releases").join(release)
@@ -113,6 +113,17 @@ impl Node {
 
     fn has_retention(&self) -> bool {
         self.has_users() && self.release != "8900afc"
+    }
+
+    fn has_schemas(&self) -> bool {
+        self.has_retention() && self.release != "2d6b887"
+    }
+
+    fn enforces_the_stored_schemas(&self) {
+        assert_refused(&self.run("put wallet Spent account=a amount:=0"), "amount");
+        assert_refused(&self.run("put wallet Paid account=a sum:=1"), "Paid");
+        assert_refused(&self.run("put wallet Spent amount:=1 --expect none:acount=b"), "acount");
+        self.print("put wallet Spent account=b amount:=1 --json --expect none:tenant=t-2");
     }
 
     fn continues_retention_and_the_imported_log(&self) {
@@ -278,6 +289,9 @@ fn a_directory_opens(engine: &'static str) {
         if node.has_retention() {
             node.continues_retention_and_the_imported_log();
         }
+        if node.has_schemas() {
+            node.enforces_the_stored_schemas();
+        }
         let is_gone = || {
             !has(&Value::Array(node.print("boundary list --json")), &serde_json::json!([[{"name": "gone"}]]))
         };
@@ -315,6 +329,9 @@ fn backups_and_exports_are_restored() {
             node.enforces_the_stored_credentials();
             node.checks_conditions_with_the_nested_indexes();
         }
+        if node.has_schemas() {
+            node.enforces_the_stored_schemas();
+        }
         let imported = node.run(&format!("import {export} --as copy"));
         assert!(imported.status.success(), "{}", String::from_utf8_lossy(&imported.stderr));
         let [original, copy] = ["orders", "copy"].map(|name| node.print(&format!("read --boundary {name}")));
@@ -328,8 +345,12 @@ fn backups_and_exports_are_restored() {
 
 #[test]
 fn a_recorded_erasure_is_replayed() {
-    let mut node = Node::new("2d6b887", "sqlite");
-    let file = |name| fixtures("2d6b887").join(name).display().to_string();
+    let nodes = RELEASES.map(|(release, _)| Node::new(release, "sqlite"));
+    nodes.into_iter().filter(Node::has_retention).for_each(replays_the_recorded_erasure);
+}
+
+fn replays_the_recorded_erasure(mut node: Node) {
+    let file = |name| fixtures(node.release).join(name).display().to_string();
     let (backup, record) = (file("unerased.tidemark"), file("erasures.ndjson"));
     assert!(
         node.run(&format!("restore {backup} --engine sqlite --data-dir {}", node.data_dir()))
