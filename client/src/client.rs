@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tidemark_proto::v1::cluster_client::ClusterClient;
-use tidemark_proto::v1::event_store_client::EventStoreClient;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tidemark_proto::encoded::{self, Call, Unary};
 use tidemark_proto::{ApiError, ClusterIdentity, TraceContext, v1};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
-use tonic::{Request, Response, Status};
+use tonic::{Response, Status};
 
 use crate::builder::ClientBuilder;
-use crate::channel::Channel;
 use crate::credentials::Credentials;
 use crate::error::Error;
 use crate::facts::states::States;
@@ -116,10 +116,7 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn cluster_info(&self) -> Result<v1::GetClusterInfoResponse, Error> {
-        self.call(self.timeouts(), &v1::GetClusterInfoRequest {}, |channel, request| async move {
-            ClusterClient::new(channel).get_cluster_info(request).await
-        })
-        .await
+        self.call(&v1::GetClusterInfoRequest {}).await
     }
 
     /// Compares the digests of all replicas at one log entry. The members have `timeout` to compute them.
@@ -130,10 +127,7 @@ impl Client {
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
         let timeouts = Timeouts { call: timeout + COMPARE_GRACE, attempt: timeout + COMPARE_GRACE };
         let request = v1::CompareReplicasRequest { timeout_ms };
-        self.call(timeouts, &request, |channel, request| async move {
-            ClusterClient::new(channel).compare_replicas(request).await
-        })
-        .await
+        self.call_within(timeouts, &request).await
     }
 
     /// Asks every member to replace its files, so that removed data leaves them. Returns the id of the scrub, which is finished
@@ -142,10 +136,7 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn scrub(&self) -> Result<u64, Error> {
-        let answer = self.call(self.timeouts(), &v1::ScrubRequest {}, |channel, request| async move {
-            ClusterClient::new(channel).scrub(request).await
-        });
-        Ok(answer.await?.scrub_id)
+        Ok(self.call(&v1::ScrubRequest {}).await?.scrub_id)
     }
 
     /// Adds, promotes, removes or replaces a member of the cluster, or hands leadership over. A repeated change does no
@@ -159,10 +150,7 @@ impl Client {
         change: v1::change_members_request::Change,
     ) -> Result<v1::ChangeMembersResponse, Error> {
         let request = v1::ChangeMembersRequest { change: Some(change) };
-        let changed = self.call(self.timeouts(), &request, |channel, request| async move {
-            ClusterClient::new(channel).change_members(request).await
-        });
-        let changed = changed.await?;
+        let changed = self.call(&request).await?;
         // A removed member may be stopped at once, and be the last one that this client knew.
         self.topology().refresh().await;
         Ok(changed)
@@ -174,9 +162,7 @@ impl Client {
     /// The same as for [`get_events`](Self::get_events).
     pub async fn ping(&self, payload: impl Into<Bytes>) -> Result<Bytes, Error> {
         let request = v1::PingRequest { payload: payload.into() };
-        let answer = self
-            .event_store(request, |mut client, request| async move { client.ping(request).await })
-            .await?;
+        let answer = self.call(&request).await?;
         Ok(answer.payload)
     }
 
@@ -186,24 +172,7 @@ impl Client {
     /// The same as for [`get_events`](Self::get_events).
     pub async fn server_info(&self) -> Result<v1::GetServerInfoResponse, Error> {
         let request = v1::GetServerInfoRequest {};
-        self.event_store(request, |mut client, request| async move { client.get_server_info(request).await })
-            .await
-    }
-
-    pub(crate) async fn event_store<M, T, F>(
-        &self,
-        request: M,
-        call: impl Fn(EventStoreClient<Channel>, Request<M>) -> F,
-    ) -> Result<T, Error>
-    where
-        M: Clone,
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let limit = self.inner.options.max_message_bytes;
-        self.call(self.timeouts(), &request, |channel, request| {
-            call(EventStoreClient::new(channel).max_decoding_message_size(limit), request)
-        })
-        .await
+        self.call(&request).await
     }
 
     pub(crate) fn options(&self) -> &Options {
@@ -259,54 +228,62 @@ impl Client {
     }
 
     /// One call that may be repeated freely, on one node after the other.
-    pub(crate) async fn call<M, T, F>(
+    pub(crate) fn call<M: Unary>(&self, message: &M) -> impl Future<Output = Result<M::Response, Error>> {
+        self.call_within(self.timeouts(), message)
+    }
+
+    /// As [`call`](Self::call), with other timeouts than those of the options.
+    pub(crate) async fn call_within<M: Unary>(
         &self,
         timeouts: Timeouts,
         message: &M,
-        call: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<T, Error>
-    where
-        M: Clone,
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let mut attempts = self.attempts(timeouts.call);
-        self.repeat(&mut attempts, timeouts.attempt, message, call).await
+    ) -> Result<M::Response, Error> {
+        self.repeat(&mut self.attempts(timeouts.call), timeouts.attempt, message).await
     }
 
     /// As [`call`](Self::call), for a removal: what is missing after an attempt without an answer has been removed by it.
-    pub(crate) async fn remove<M: Clone, T: Default, F>(
-        &self,
-        message: &M,
-        call: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<T, Error>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
+    pub(crate) async fn remove<M: Unary>(&self, message: &M) -> Result<M::Response, Error> {
         let timeouts = self.timeouts();
         let mut attempts = self.attempts(timeouts.call);
-        match self.repeat(&mut attempts, timeouts.attempt, message, call).await {
-            Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => Ok(T::default()),
+        match self.repeat(&mut attempts, timeouts.attempt, message).await {
+            Err(Error::Api(ApiError::NotFound { .. })) if attempts.may_have_been_done() => {
+                Ok(Default::default())
+            }
             removed => removed,
         }
     }
 
     /// As [`call`](Self::call), for a caller who wants to know of the attempts.
-    pub(crate) async fn repeat<M, T, F>(
+    pub(crate) async fn repeat<M: Unary>(
         &self,
         attempts: &mut Attempts,
         attempt_timeout: Duration,
         message: &M,
-        call: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<T, Error>
-    where
-        M: Clone,
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let call = &call;
-        self.repeat_on_nodes(attempts, attempt_timeout, |node, until| {
-            attempt(until, move |timeout| call(node.channel(), within(timeout, message.clone())))
-        })
-        .await
+    ) -> Result<M::Response, Error> {
+        let response = Mutex::new(None);
+        let decode = |encoded| {
+            *response.lock() = Some(M::response(encoded)?);
+            Ok(())
+        };
+        self.repeat_encoded(attempts, attempt_timeout, &message.to_call(), &decode).await?;
+        Ok(response.into_inner().expect("the last attempt has decoded its response"))
+    }
+
+    /// The part of [`repeat`](Self::repeat) that is compiled once. A response that `decode` refuses counts as lost.
+    fn repeat_encoded<'a>(
+        &'a self,
+        attempts: &'a mut Attempts,
+        attempt_timeout: Duration,
+        call: &'a Call,
+        decode: &'a (dyn Fn(Bytes) -> Result<(), Status> + Sync),
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        let limit = self.options().max_message_bytes;
+        Box::pin(self.repeat_on_nodes(attempts, attempt_timeout, move |node, until| {
+            attempt(until, move |timeout| async move {
+                let response = encoded::send(node.channel(), within(timeout, call.clone()), limit).await?;
+                decode(response.into_inner()).map(Response::new)
+            })
+        }))
     }
 
     /// Makes `attempt` on one node after the other, each time with a deadline.

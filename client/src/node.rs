@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemark_proto::ApiError;
+use tidemark_proto::encoded::{self, Unary};
 use tidemark_proto::v1::event_store_client::EventStoreClient;
 use tidemark_proto::v1::save_events_stream_response::Result as Outcome;
 use tidemark_proto::v1::{
@@ -100,7 +102,7 @@ impl Node {
         }
         match self.saves.call(Encoded::SaveOrPage(encoded.clone()), deadline).await {
             Some(answer) => answer,
-            None => Box::pin(self.save_alone(save, deadline)).await,
+            None => self.call(save, deadline).await,
         }
     }
 
@@ -113,8 +115,20 @@ impl Node {
         if let Some(answer) = self.reads.read(read, deadline).await {
             return answer;
         }
-        let client = EventStoreClient::new(self.channel()).max_decoding_message_size(self.max_message_bytes);
-        Box::pin(attempt(deadline, |timeout| R::call(client, within(timeout, read.clone())))).await
+        self.call(read, deadline).await
+    }
+
+    /// One unary call. Its future is boxed, because the callers mostly use a stream instead.
+    fn call<'a, M: Unary>(
+        &'a self,
+        message: &'a M,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<M::Response, Failure>> {
+        Box::pin(attempt(deadline, move |timeout| async move {
+            let request = within(timeout, message.to_call());
+            let response = encoded::send(self.channel(), request, self.max_message_bytes).await?;
+            M::response(response.into_inner()).map(Response::new)
+        }))
     }
 
     /// Asks again before it refuses: the node may have been started with other limits.
@@ -134,11 +148,6 @@ impl Node {
         };
         *self.limits.lock() = Some(told);
         limits::check(save, &told).map_err(Failure::Refused)
-    }
-
-    async fn save_alone(&self, save: &SaveEventsRequest, deadline: Instant) -> Result<WriteResult, Failure> {
-        let mut client = EventStoreClient::new(self.channel());
-        attempt(deadline, |timeout| client.save_events(within(timeout, save.clone()))).await
     }
 
     pub(crate) fn succeeded(&self) {

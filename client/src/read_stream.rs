@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use prost::Message;
-use tidemark_proto::v1::event_store_client::EventStoreClient;
+use tidemark_proto::encoded::Unary;
 use tidemark_proto::v1::get_events_stream_response::Result as Outcome;
 use tidemark_proto::v1::{self, EventPage, GetEventsRequest, GetEventsResponse, GetEventsStreamResponse};
 use tidemark_proto::{ApiError, READ_STREAM_IN_FLIGHT, READ_STREAM_REQUEST_BYTES_MAX};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use tonic::{Request, Status};
 
 use crate::channel::Channel;
 use crate::multiplexed::{Encoded, Reopening, Response};
@@ -36,13 +34,8 @@ impl Response for GetEventsStreamResponse {
     }
 }
 
-type Service = EventStoreClient<Channel>;
-type Called<T> = Result<tonic::Response<T>, Status>;
-
 /// A request that goes on the stream, or else as a call.
-pub(crate) trait SmallRead: Message + Clone {
-    type Response;
-
+pub(crate) trait SmallRead: Unary {
     const FIELD: fn(Bytes) -> Encoded;
 
     fn is_likely_small(&self) -> bool {
@@ -50,13 +43,9 @@ pub(crate) trait SmallRead: Message + Clone {
     }
 
     fn response_in(outcome: Outcome) -> Option<Result<Self::Response, ApiError>>;
-
-    fn call(service: Service, request: Request<Self>) -> impl Future<Output = Called<Self::Response>> + Send;
 }
 
 impl SmallRead for GetEventsRequest {
-    type Response = GetEventsResponse;
-
     const FIELD: fn(Bytes) -> Encoded = Encoded::SaveOrPage;
 
     fn is_likely_small(&self) -> bool {
@@ -66,37 +55,21 @@ impl SmallRead for GetEventsRequest {
     fn response_in(outcome: Outcome) -> Option<Result<Self::Response, ApiError>> {
         if let Outcome::Page(page) = outcome { Some(response(page)) } else { None }
     }
-
-    async fn call(mut service: Service, request: Request<Self>) -> Called<Self::Response> {
-        service.get_events(request).await
-    }
 }
 
 impl SmallRead for v1::GetLatestByCriteriaRequest {
-    type Response = v1::GetLatestByCriteriaResponse;
-
     const FIELD: fn(Bytes) -> Encoded = Encoded::Latest;
 
     fn response_in(outcome: Outcome) -> Option<Result<Self::Response, ApiError>> {
         if let Outcome::Latest(response) = outcome { Some(Ok(response)) } else { None }
     }
-
-    async fn call(mut service: Service, request: Request<Self>) -> Called<Self::Response> {
-        service.get_latest_by_criteria(request).await
-    }
 }
 
 impl SmallRead for v1::GetWriteResultRequest {
-    type Response = v1::GetWriteResultResponse;
-
     const FIELD: fn(Bytes) -> Encoded = Encoded::WriteResult;
 
     fn response_in(outcome: Outcome) -> Option<Result<Self::Response, ApiError>> {
         if let Outcome::WriteResult(response) = outcome { Some(Ok(response)) } else { None }
-    }
-
-    async fn call(mut service: Service, request: Request<Self>) -> Called<Self::Response> {
-        service.get_write_result(request).await
     }
 }
 

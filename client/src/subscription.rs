@@ -199,17 +199,8 @@ impl Client {
         &self,
         boundary: impl Into<String>,
     ) -> Result<v1::ListSubscriptionsResponse, Error> {
-        let limit = self.options().max_message_bytes;
         let request = v1::ListSubscriptionsRequest { boundary: boundary.into(), ..Default::default() };
-        let ask = |request| async move {
-            self.call(self.timeouts(), &request, move |channel, request| async move {
-                SubscriptionsClient::new(channel)
-                    .max_decoding_message_size(limit)
-                    .list_subscriptions(request)
-                    .await
-            })
-            .await
-        };
+        let ask = |request| async move { self.call(&request).await };
         let mut all = all_pages(request, ask).await?;
         all.unanswered.sort_by_key(|node| node.node_id);
         all.unanswered.dedup_by_key(|node| node.node_id);

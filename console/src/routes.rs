@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use tidemark_proto::{
     ApiError,
     text::figures::bytes,
-    v1::{self, AccessMode, access_client::AccessClient, cluster_client::ClusterClient},
+    v1::{self, AccessMode},
 };
 use tokio::sync::Semaphore;
 
@@ -30,7 +30,7 @@ use crate::{
     params::Params,
     parts::layout::Answer,
     proxy, tail,
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 /// Pages that are made at a time; others wait. A live tail counts until its stream begins.
@@ -195,7 +195,7 @@ impl Console {
         }
         let _place = self.pages.acquire().await;
         // Earlier releases do not know the call.
-        let state = call!(visit, ClusterClient.get_node_state, v1::GetNodeStateRequest::default()).await;
+        let state = visit.call(v1::GetNodeStateRequest::default()).await;
         visit.node = state.unwrap_or_default();
         handler(visit).await
     }
@@ -241,10 +241,7 @@ async fn admit(visit: &mut Visit) -> Result<Option<Answer>, ApiError> {
 }
 
 async fn get_caller(visit: &Visit) -> Result<v1::GetCallerResponse, ApiError> {
-    match visit
-        .read(v1::GetCallerRequest {}, async |api, request| AccessClient::new(api).get_caller(request).await)
-        .await
-    {
+    match visit.read(visit.request(v1::GetCallerRequest {})).await {
         // A release without access control.
         Err(ApiError::Transport { code: tonic::Code::Unimplemented, .. }) => {
             Ok(v1::GetCallerResponse { mode: AccessMode::Open.into(), ..Default::default() })

@@ -2,13 +2,18 @@
 
 use std::time::Duration;
 
-use axum::http::{Extensions, HeaderMap, Method, Uri, uri::Authority};
+use axum::{
+    body::Bytes,
+    http::{Extensions, HeaderMap, Method, Uri, uri::Authority},
+};
+use futures::future::BoxFuture;
 use tidemark_proto::{
     ApiError, UnknownCause,
+    encoded::{self, Call, Unary},
     names::{matches, matches_boundary},
     v1::{self, AccessMode, NodeState, Right, read_consistency::Level},
 };
-use tonic::{Request, Response, Status};
+use tonic::Request;
 
 use crate::{Api, Credentials, Visitor, caller::Login, params::Params, proxy};
 
@@ -34,59 +39,31 @@ pub(crate) struct Visit {
     pub(crate) node: v1::GetNodeStateResponse,
 }
 
-/// Calls a method of a generated client: `call!(visit, EventStoreClient.get_events, request).await`.
-macro_rules! call {
-    ($visit:expr, $client:ident.$method:ident, $request:expr) => {
-        $visit.call($request, |api, request| async move {
-            $client::new(api).max_decoding_message_size(usize::MAX).$method(request).await
-        })
-    };
-}
-
-pub(crate) use call;
-
 impl Visit {
     /// A call of a page, or the change of a form.
-    pub(crate) async fn call<M, T, F>(
-        &self,
-        message: M,
-        call: impl FnOnce(Api, Request<M>) -> F,
-    ) -> Result<T, ApiError>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        if self.method != Method::POST {
-            return self.read(message, call).await;
-        }
-        let answer = self.within(CHANGE_TIMEOUT, message, call).await;
-        answer.unwrap_or(Err(ApiError::OutcomeUnknown { cause: UnknownCause::Deadline }))
+    pub(crate) async fn call<M: Unary>(&self, message: M) -> Result<M::Response, ApiError> {
+        let request = self.request(message.to_call());
+        Ok(M::response(self.send(request, self.method == Method::POST).await?)?)
     }
 
     /// A call that changes nothing, even if it serves a form.
-    pub(crate) async fn read<M, T, F>(
-        &self,
-        message: M,
-        call: impl FnOnce(Api, Request<M>) -> F,
-    ) -> Result<T, ApiError>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        self.within(READ_TIMEOUT, message, call).await.unwrap_or(Err(ApiError::DeadlineExceeded))
+    pub(crate) async fn read<M: Unary>(&self, request: Request<M>) -> Result<M::Response, ApiError> {
+        Ok(M::response(self.send(request.map(|message| message.to_call()), false).await?)?)
     }
 
-    async fn within<M, T, F>(
+    fn send(
         &self,
-        timeout: Duration,
-        message: M,
-        call: impl FnOnce(Api, Request<M>) -> F,
-    ) -> Option<Result<T, ApiError>>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let mut request = self.request(message);
+        mut request: Request<Call>,
+        is_change: bool,
+    ) -> BoxFuture<'static, Result<Bytes, ApiError>> {
+        let (timeout, timed_out) = if is_change {
+            (CHANGE_TIMEOUT, ApiError::OutcomeUnknown { cause: UnknownCause::Deadline })
+        } else {
+            (READ_TIMEOUT, ApiError::DeadlineExceeded)
+        };
         request.set_timeout(timeout);
-        let answer = tokio::time::timeout(timeout, call(self.api.clone(), request)).await.ok()?;
-        Some(answer.map(Response::into_inner).map_err(ApiError::from))
+        let response = tokio::time::timeout(timeout, encoded::send(self.api.clone(), request, usize::MAX));
+        Box::pin(async move { Ok(response.await.map_err(|_elapsed| timed_out)??.into_inner()) })
     }
 
     /// A call in the visitor's name, without a deadline.

@@ -13,6 +13,9 @@ mod causes;
 mod cluster_identity;
 mod disk_space;
 #[cfg(feature = "grpc")]
+#[doc(hidden)]
+pub mod encoded;
+#[cfg(feature = "grpc")]
 mod error;
 #[cfg(feature = "grpc")]
 mod event_batch;

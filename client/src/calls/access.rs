@@ -1,10 +1,8 @@
 //! The [`Client`] calls for users, roles, tokens and the mode of access. They need the right `ADMIN` unless they say otherwise,
 //! and fail as [`get_events`](Client::get_events) does.
 
-use tidemark_proto::v1::{self, access_client::AccessClient};
-use tonic::{Request, Response, Status};
+use tidemark_proto::v1;
 
-use crate::channel::Channel;
 use crate::client::Client;
 use crate::error::Error;
 use crate::pages::all_pages;
@@ -20,25 +18,19 @@ impl Client {
         let request = v1::LogInRequest { user: user.into(), password: password.into() };
         // A refusal is about the password, so a second attempt would only count as a second guess.
         let mut attempts = self.attempts(self.timeouts().call).renewing(false);
-        let log_in = |channel, request| async move { AccessClient::new(channel).log_in(request).await };
-        self.repeat(&mut attempts, self.timeouts().attempt, &request, log_in).await
+        self.repeat(&mut attempts, self.timeouts().attempt, &request).await
     }
 
     /// Whose the client's credentials are, and what they allow. Needs no right.
     pub async fn caller(&self) -> Result<v1::GetCallerResponse, Error> {
-        self.access(v1::GetCallerRequest {}, |mut service, request| async move {
-            service.get_caller(request).await
-        })
-        .await
+        self.call(&v1::GetCallerRequest {}).await
     }
 
     /// Creates a user, or changes one that was read before. If another administrator has changed it since, the error
     /// [is a conflict](Error::is_conflict).
     pub async fn put_user(&self, user: v1::User) -> Result<v1::User, Error> {
         let request = v1::PutUserRequest { user: Some(user) };
-        let answer =
-            self.access(request, |mut service, request| async move { service.put_user(request).await });
-        Ok(answer.await?.user.unwrap_or_default())
+        Ok(self.call(&request).await?.user.unwrap_or_default())
     }
 
     /// The user of this name, if there is one.
@@ -55,23 +47,18 @@ impl Client {
     /// Deletes a user with its tokens and its password.
     pub async fn delete_user(&self, name: impl Into<String>) -> Result<(), Error> {
         let request = v1::DeleteUserRequest { name: name.into() };
-        self.remove_access(request, |mut service, request| async move { service.delete_user(request).await })
-            .await
+        self.remove(&request).await.map(drop)
     }
 
     /// Sets a password and ends the user's sessions. Users may change their own, with the old one.
     pub async fn set_password(&self, request: v1::SetPasswordRequest) -> Result<(), Error> {
-        self.access(request, |mut service, request| async move { service.set_password(request).await })
-            .await
-            .map(drop)
+        self.call(&request).await.map(drop)
     }
 
     /// As [`put_user`](Self::put_user), for a role.
     pub async fn put_role(&self, role: v1::AccessRole) -> Result<v1::AccessRole, Error> {
         let request = v1::PutRoleRequest { role: Some(role) };
-        let answer =
-            self.access(request, |mut service, request| async move { service.put_role(request).await });
-        Ok(answer.await?.role.unwrap_or_default())
+        Ok(self.call(&request).await?.role.unwrap_or_default())
     }
 
     /// The role of this name, if there is one.
@@ -88,38 +75,29 @@ impl Client {
     /// Deletes a role that no user has.
     pub async fn delete_role(&self, name: impl Into<String>) -> Result<(), Error> {
         let request = v1::DeleteRoleRequest { name: name.into() };
-        self.remove_access(request, |mut service, request| async move { service.delete_role(request).await })
-            .await
+        self.remove(&request).await.map(drop)
     }
 
     /// Issues a token; its secret is never shown again. Users may issue their own, but not with a token that is no session. If an
     /// answer is lost, the user has a further token whose secret nobody knows.
     pub async fn issue_token(&self, request: v1::IssueTokenRequest) -> Result<v1::IssueTokenResponse, Error> {
-        self.access(request, |mut service, request| async move { service.issue_token(request).await }).await
+        self.call(&request).await
     }
 
     /// Ends a token, and the streams that were opened with it. Users may revoke their own.
     pub async fn revoke_token(&self, id: u64) -> Result<(), Error> {
-        self.remove_access(v1::RevokeTokenRequest { id }, |mut service, request| async move {
-            service.revoke_token(request).await
-        })
-        .await
+        self.remove(&v1::RevokeTokenRequest { id }).await.map(drop)
     }
 
     /// The tokens and sessions of a user; with an empty name those of the caller, which needs no right.
     pub async fn list_tokens(&self, user: impl Into<String>) -> Result<Vec<v1::Token>, Error> {
         let request = v1::ListTokensRequest { user: user.into() };
-        let answer =
-            self.access(request, |mut service, request| async move { service.list_tokens(request).await });
-        Ok(answer.await?.tokens)
+        Ok(self.call(&request).await?.tokens)
     }
 
     /// The mode, the level of audit, and how each node is secured.
     pub async fn get_access(&self) -> Result<v1::GetAccessResponse, Error> {
-        self.access(v1::GetAccessRequest {}, |mut service, request| async move {
-            service.get_access(request).await
-        })
-        .await
+        self.call(&v1::GetAccessRequest {}).await
     }
 
     /// Sets the mode and the level of audit. What is unspecified stays.
@@ -129,46 +107,19 @@ impl Client {
         audit: v1::AuditLevel,
     ) -> Result<v1::SetAccessResponse, Error> {
         let request = v1::SetAccessRequest { mode: mode.into(), audit: audit.into() };
-        self.access(request, |mut service, request| async move { service.set_access(request).await }).await
+        self.call(&request).await
     }
 
     /// The calls of the last 24 hours that the nodes have refused or would have refused.
     pub async fn list_refusals(&self) -> Result<v1::ListRefusalsResponse, Error> {
-        self.access(v1::ListRefusalsRequest {}, |mut service, request| async move {
-            service.list_refusals(request).await
-        })
-        .await
+        self.call(&v1::ListRefusalsRequest {}).await
     }
 
     async fn users_page(&self, request: v1::ListUsersRequest) -> Result<v1::ListUsersResponse, Error> {
-        self.access(request, |mut service, request| async move { service.list_users(request).await }).await
+        self.call(&request).await
     }
 
     async fn roles_page(&self, request: v1::ListRolesRequest) -> Result<v1::ListRolesResponse, Error> {
-        self.access(request, |mut service, request| async move { service.list_roles(request).await }).await
-    }
-
-    async fn access<M: Clone, T, F>(
-        &self,
-        request: M,
-        call: impl Fn(AccessClient<Channel>, Request<M>) -> F,
-    ) -> Result<T, Error>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let service =
-            |channel| AccessClient::new(channel).max_decoding_message_size(self.options().max_message_bytes);
-        self.call(self.timeouts(), &request, |channel, request| call(service(channel), request)).await
-    }
-
-    async fn remove_access<M: Clone, T: Default, F>(
-        &self,
-        request: M,
-        call: impl Fn(AccessClient<Channel>, Request<M>) -> F,
-    ) -> Result<(), Error>
-    where
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        self.remove(&request, |channel, request| call(AccessClient::new(channel), request)).await.map(drop)
+        self.call(&request).await
     }
 }

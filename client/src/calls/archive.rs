@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemark_proto::v1::{self, cluster_client::ClusterClient};
+use tidemark_proto::v1;
 
 use crate::client::{Client, Timeouts};
 use crate::error::Error;
@@ -16,10 +16,7 @@ impl Client {
         &self,
         request: v1::StartArchiveRequest,
     ) -> Result<v1::StartArchiveResponse, Error> {
-        self.call(waiting(self.timeouts().call), &request, |channel, request| async move {
-            ClusterClient::new(channel).start_archive(request).await
-        })
-        .await
+        self.call_within(waiting(self.timeouts().call), &request).await
     }
 
     /// Stops writing the archive. Its objects stay, and no longer expire.
@@ -27,10 +24,7 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn stop_archive(&self) -> Result<(), Error> {
-        let stopped = self.call(self.timeouts(), &v1::StopArchiveRequest {}, |channel, request| async move {
-            ClusterClient::new(channel).stop_archive(request).await
-        });
-        stopped.await.map(drop)
+        self.call(&v1::StopArchiveRequest {}).await.map(drop)
     }
 
     /// Waits until everything that was acknowledged before the call can be restored.
@@ -38,10 +32,7 @@ impl Client {
     /// # Errors
     /// The archive is not started, or has not caught up within `timeout`.
     pub async fn flush_archive(&self, timeout: Duration) -> Result<v1::FlushArchiveResponse, Error> {
-        self.call(waiting(timeout), &v1::FlushArchiveRequest {}, |channel, request| async move {
-            ClusterClient::new(channel).flush_archive(request).await
-        })
-        .await
+        self.call_within(waiting(timeout), &v1::FlushArchiveRequest {}).await
     }
 
     /// As [`scrub`](Self::scrub), and deletes all earlier restore points. Without `confirm` it only reports them.
@@ -49,12 +40,7 @@ impl Client {
     /// # Errors
     /// The archive is not started, or cannot be reached.
     pub async fn scrub_archive(&self, confirm: bool) -> Result<v1::ScrubArchiveResponse, Error> {
-        self.call(
-            waiting(self.timeouts().call),
-            &v1::ScrubArchiveRequest { confirm },
-            |channel, request| async move { ClusterClient::new(channel).scrub_archive(request).await },
-        )
-        .await
+        self.call_within(waiting(self.timeouts().call), &v1::ScrubArchiveRequest { confirm }).await
     }
 }
 

@@ -51,11 +51,7 @@ impl Client {
     /// The same as for [`get_events`](Self::get_events).
     pub async fn begin_import(&self, definition: v1::BoundaryDefinition) -> Result<v1::Boundary, Error> {
         let request = v1::BeginImportRequest { definition: Some(definition) };
-        let answer = self
-            .call(self.timeouts(), &request, |channel, request| async move {
-                BackupsClient::new(channel).begin_import(request).await
-            })
-            .await?;
+        let answer = self.call(&request).await?;
         Ok(answer.boundary.unwrap_or_default())
     }
 
@@ -64,11 +60,7 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn import_rows(&self, request: v1::ImportRowsRequest) -> Result<(), Error> {
-        self.call(self.timeouts(), &request, |channel, request| async move {
-            BackupsClient::new(channel).import_rows(request).await
-        })
-        .await
-        .map(|_| ())
+        self.call(&request).await.map(|_| ())
     }
 
     /// Activates an imported boundary, or returns how long to wait before calling again.
@@ -79,10 +71,7 @@ impl Client {
         &self,
         request: v1::FinishImportRequest,
     ) -> Result<v1::FinishImportResponse, Error> {
-        self.call(self.timeouts(), &request, |channel, request| async move {
-            BackupsClient::new(channel).finish_import(request).await
-        })
-        .await
+        self.call(&request).await
     }
 }
 

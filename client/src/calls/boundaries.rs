@@ -1,6 +1,5 @@
 //! The [`Client`] calls for boundaries.
 
-use tidemark_proto::v1::boundaries_client::BoundariesClient;
 use tidemark_proto::{ApiError, v1};
 
 use crate::client::Client;
@@ -15,11 +14,7 @@ impl Client {
     /// The same as for [`get_events`](Self::get_events).
     pub async fn create_boundary(&self, definition: v1::BoundaryDefinition) -> Result<v1::Boundary, Error> {
         let request = v1::CreateBoundaryRequest { definition: Some(definition), ..Default::default() };
-        let answer = self
-            .call(self.timeouts(), &request, |channel, request| async move {
-                BoundariesClient::new(channel).create_boundary(request).await
-            })
-            .await?;
+        let answer = self.call(&request).await?;
         Ok(answer.boundary.unwrap_or_default())
     }
 
@@ -29,10 +24,7 @@ impl Client {
     /// The same as for [`get_events`](Self::get_events).
     pub async fn get_boundary(&self, name: impl Into<String>) -> Result<v1::GetBoundaryResponse, Error> {
         let request = v1::GetBoundaryRequest { name: name.into(), consistency: None };
-        self.call(self.timeouts(), &request, |channel, request| async move {
-            BoundariesClient::new(channel).get_boundary(request).await
-        })
-        .await
+        self.call(&request).await
     }
 
     /// Deletes a boundary with everything in it. It takes no more requests when this returns; its data is removed in the
@@ -45,10 +37,7 @@ impl Client {
         let request = v1::DeleteBoundaryRequest { name: name.into() };
         let timeouts = self.timeouts();
         let mut attempts = self.attempts(timeouts.call);
-        let deleted = self.repeat(&mut attempts, timeouts.attempt, &request, |channel, request| async move {
-            BoundariesClient::new(channel).delete_boundary(request).await
-        });
-        match deleted.await {
+        match self.repeat(&mut attempts, timeouts.attempt, &request).await {
             Ok(_) => Ok(()),
             Err(Error::Api(ApiError::BoundaryUnknown { .. })) if attempts.may_have_been_done() => Ok(()),
             Err(error) => Err(error),
@@ -61,11 +50,7 @@ impl Client {
     /// The same as for [`get_events`](Self::get_events).
     pub async fn retry_boundary(&self, name: impl Into<String>) -> Result<v1::Boundary, Error> {
         let request = v1::RetryBoundaryRequest { name: name.into(), ..Default::default() };
-        let answer = self
-            .call(self.timeouts(), &request, |channel, request| async move {
-                BoundariesClient::new(channel).retry_boundary(request).await
-            })
-            .await?;
+        let answer = self.call(&request).await?;
         Ok(answer.boundary.unwrap_or_default())
     }
 
@@ -77,10 +62,7 @@ impl Client {
         &self,
         request: v1::ChangeBoundaryRequest,
     ) -> Result<v1::ChangeBoundaryResponse, Error> {
-        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
-            BoundariesClient::new(channel).change_boundary(request).await
-        });
-        answer.await
+        self.call(&request).await
     }
 
     /// What keeps retention from removing events, the earliest hold first.
@@ -89,10 +71,7 @@ impl Client {
     /// As [`get_events`](Self::get_events).
     pub async fn list_holds(&self, boundary: impl Into<String>) -> Result<Vec<v1::Hold>, Error> {
         let request = v1::ListHoldsRequest { boundary: boundary.into(), consistency: None };
-        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
-            BoundariesClient::new(channel).list_holds(request).await
-        });
-        Ok(answer.await?.holds)
+        Ok(self.call(&request).await?.holds)
     }
 
     /// Limits what a boundary takes; 0 is no limit.
@@ -105,10 +84,7 @@ impl Client {
         quota: v1::Quota,
     ) -> Result<v1::Boundary, Error> {
         let request = v1::SetQuotaRequest { boundary: boundary.into(), quota: Some(quota) };
-        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
-            BoundariesClient::new(channel).set_quota(request).await
-        });
-        Ok(answer.await?.boundary.unwrap_or_default())
+        Ok(self.call(&request).await?.boundary.unwrap_or_default())
     }
 
     /// All boundaries, ascending by name.
@@ -116,13 +92,7 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn list_boundaries(&self) -> Result<Vec<v1::Boundary>, Error> {
-        let limit = self.options().max_message_bytes;
-        let ask = |request| async move {
-            self.call(self.timeouts(), &request, move |channel, request| async move {
-                BoundariesClient::new(channel).max_decoding_message_size(limit).list_boundaries(request).await
-            })
-            .await
-        };
+        let ask = |request| async move { self.call(&request).await };
         Ok(all_pages(v1::ListBoundariesRequest::default(), ask).await?.boundaries)
     }
 }

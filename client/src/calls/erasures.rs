@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemark_proto::v1::{self, erasures_client::ErasuresClient};
+use tidemark_proto::v1;
 
 use crate::{
     client::{Client, Timeouts},
@@ -21,10 +21,7 @@ impl Client {
         request: &v1::EraseRequest,
         timeout: Duration,
     ) -> Result<v1::EraseResponse, Error> {
-        self.call(Timeouts { call: timeout, attempt: timeout }, request, |channel, request| async move {
-            ErasuresClient::new(channel).erase(request).await
-        })
-        .await
+        self.call_within(Timeouts { call: timeout, attempt: timeout }, request).await
     }
 
     /// The erasures in `boundary`, the newest first. An empty name means all boundaries that the caller manages.
@@ -32,13 +29,7 @@ impl Client {
     /// # Errors
     /// As [`get_events`](Self::get_events).
     pub async fn list_erasures(&self, boundary: impl Into<String>) -> Result<Vec<v1::Erasure>, Error> {
-        let limit = self.options().max_message_bytes;
-        let ask = |request| async move {
-            self.call(self.timeouts(), &request, move |channel, request| async move {
-                ErasuresClient::new(channel).max_decoding_message_size(limit).list_erasures(request).await
-            })
-            .await
-        };
+        let ask = |request| async move { self.call(&request).await };
         Ok(all_pages(v1::ListErasuresRequest { boundary: boundary.into(), ..Default::default() }, ask)
             .await?
             .erasures)

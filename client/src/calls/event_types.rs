@@ -1,17 +1,8 @@
 //! The [`Client`] calls for event types.
 
-use tidemark_proto::v1::{self, event_types_client::EventTypesClient};
+use tidemark_proto::v1;
 
 use crate::{client::Client, error::Error, pages::all_pages};
-
-macro_rules! call {
-    ($client:ident.$method:ident($request:expr)) => {
-        $client.call($client.timeouts(), $request, |channel, request| async move {
-            let limit = $client.options().max_message_bytes;
-            EventTypesClient::new(channel).max_decoding_message_size(limit).$method(request).await
-        })
-    };
-}
 
 impl Client {
     /// Returns all event types of a boundary with their fields. The first call to a node reads the whole boundary, which can take
@@ -26,7 +17,7 @@ impl Client {
     ) -> Result<v1::ListEventTypesResponse, Error> {
         let mut types = Vec::new();
         loop {
-            let mut page = call!(self.list_event_types(&request)).await?;
+            let mut page = self.call(&request).await?;
             if page.complete {
                 types.append(&mut page.types);
             } else {
@@ -47,7 +38,7 @@ impl Client {
         &self,
         request: v1::DeclareSchemasRequest,
     ) -> Result<v1::DeclareSchemasResponse, Error> {
-        call!(self.declare_schemas(&request)).await
+        self.call(&request).await
     }
 
     /// Stops accepting a schema, or accepts it again. Returns the numbers of the schemas that the type accepts now.
@@ -55,7 +46,7 @@ impl Client {
     /// # Errors
     /// As [`get_events`](Self::get_events).
     pub async fn retire_schema(&self, request: v1::RetireSchemaRequest) -> Result<Vec<u32>, Error> {
-        Ok(call!(self.retire_schema(&request)).await?.accepted)
+        Ok(self.call(&request).await?.accepted)
     }
 
     /// Sets what the schemas of a boundary do. To become strict, the node may have to read the whole boundary.
@@ -68,7 +59,7 @@ impl Client {
         mode: v1::SchemaMode,
     ) -> Result<(), Error> {
         let request = v1::SetSchemaModeRequest { boundary: boundary.into(), mode: Some(mode.into()) };
-        while !call!(self.set_schema_mode(&request)).await?.complete {}
+        while !self.call(&request).await?.complete {}
         Ok(())
     }
 
@@ -80,7 +71,7 @@ impl Client {
         &self,
         request: v1::ListSchemasRequest,
     ) -> Result<v1::ListSchemasResponse, Error> {
-        all_pages(request, |request| async move { call!(self.list_schemas(&request)).await }).await
+        all_pages(request, |request| async move { self.call(&request).await }).await
     }
 
     /// Returns the events that an append would be refused for, and writes nothing.
@@ -91,7 +82,7 @@ impl Client {
         &self,
         request: v1::ValidateEventsRequest,
     ) -> Result<Vec<v1::RefusedEvent>, Error> {
-        Ok(call!(self.validate_events(&request)).await?.refused)
+        Ok(self.call(&request).await?.refused)
     }
 
     /// Reports the stored events that lack a field which the query compares, or have it in another JSON type. The node may have to
@@ -101,7 +92,7 @@ impl Client {
     /// As [`get_events`](Self::get_events).
     pub async fn check_query(&self, request: v1::CheckQueryRequest) -> Result<Vec<v1::QueryFinding>, Error> {
         loop {
-            let response = call!(self.check_query(&request)).await?;
+            let response = self.call(&request).await?;
             if response.complete {
                 return Ok(response.findings);
             }

@@ -1,7 +1,6 @@
 //! The [`Client`] calls for consumer groups, except [`consume`](Client::consume) and [`worker`](Client::worker).
 
 use tidemark_proto::v1;
-use tidemark_proto::v1::groups_client::GroupsClient;
 
 use crate::client::Client;
 use crate::error::Error;
@@ -25,13 +24,7 @@ impl Client {
         &self,
         request: v1::CreateGroupRequest,
     ) -> Result<v1::CreateGroupResponse, Error> {
-        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
-            GroupsClient::new(channel)
-                .max_decoding_message_size(self.options().max_message_bytes)
-                .create_group(request)
-                .await
-        });
-        answer.await
+        self.call(&request).await
     }
 
     /// Deletes a group with its progress and its list of parked events, and ends its consumers.
@@ -56,10 +49,7 @@ impl Client {
         &self,
         request: v1::DeleteGroupRequest,
     ) -> Result<v1::DeleteGroupResponse, Error> {
-        self.remove(&request, |channel, request| async move {
-            GroupsClient::new(channel).delete_group(request).await
-        })
-        .await
+        self.remove(&request).await
     }
 
     /// Changes a group's settings. Its consumers reconnect.
@@ -67,10 +57,7 @@ impl Client {
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if there is no such group.
     pub async fn change_group(&self, request: v1::ChangeGroupRequest) -> Result<v1::Group, Error> {
-        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
-            GroupsClient::new(channel).change_group(request).await
-        });
-        Ok(answer.await?.group.unwrap_or_default())
+        Ok(self.call(&request).await?.group.unwrap_or_default())
     }
 
     /// Changes the query of a group for the events that it has not passed yet. Its consumers reconnect.
@@ -82,10 +69,7 @@ impl Client {
         &self,
         request: v1::ChangeGroupQueryRequest,
     ) -> Result<v1::ChangeGroupQueryResponse, Error> {
-        self.call(self.timeouts(), &request, |channel, request| async move {
-            GroupsClient::new(channel).change_group_query(request).await
-        })
-        .await
+        self.call(&request).await
     }
 
     /// Counts the backlog of a group. With `confirm`, these events are never delivered.
@@ -96,10 +80,7 @@ impl Client {
         &self,
         request: v1::SkipBacklogRequest,
     ) -> Result<v1::SkipBacklogResponse, Error> {
-        self.call(self.timeouts(), &request, |channel, request| async move {
-            GroupsClient::new(channel).skip_backlog(request).await
-        })
-        .await
+        self.call(&request).await
     }
 
     /// Delivers a group's events again, after a position or since a time.
@@ -107,10 +88,7 @@ impl Client {
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::NotFound`](crate::ApiError::NotFound) if there is no such group.
     pub async fn rewind_group(&self, request: v1::RewindGroupRequest) -> Result<v1::Group, Error> {
-        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
-            GroupsClient::new(channel).rewind_group(request).await
-        });
-        Ok(answer.await?.group.unwrap_or_default())
+        Ok(self.call(&request).await?.group.unwrap_or_default())
     }
 
     /// Definition, progress and consumers of a group.
@@ -123,14 +101,7 @@ impl Client {
         name: impl Into<String>,
     ) -> Result<v1::Group, Error> {
         let request = v1::GetGroupRequest { boundary: boundary.into(), name: name.into(), consistency: None };
-        let answer = self
-            .call(self.timeouts(), &request, |channel, request| async move {
-                GroupsClient::new(channel)
-                    .max_decoding_message_size(self.options().max_message_bytes)
-                    .get_group(request)
-                    .await
-            })
-            .await?;
+        let answer = self.call(&request).await?;
         Ok(answer.group.unwrap_or_default())
     }
 
@@ -139,17 +110,11 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn list_groups(&self, boundary: impl Into<String>) -> Result<Vec<v1::Group>, Error> {
-        let limit = self.options().max_message_bytes;
         let mut request =
             v1::ListGroupsRequest { boundary: boundary.into(), count: FULL_PAGE, ..Default::default() };
         let mut groups = Vec::new();
         loop {
-            let answer = self
-                .call(self.timeouts(), &request, move |channel, request| async move {
-                    let mut client = GroupsClient::new(channel).max_decoding_message_size(limit);
-                    client.list_groups(request).await
-                })
-                .await?;
+            let answer = self.call(&request).await?;
             groups.extend(answer.groups);
             if answer.next_name.is_empty() {
                 return Ok(groups);
@@ -163,12 +128,7 @@ impl Client {
     /// # Errors
     /// As [`get_group`](Self::get_group).
     pub async fn list_parked(&self, request: v1::ListParkedRequest) -> Result<v1::ListParkedResponse, Error> {
-        let limit = self.options().max_message_bytes;
-        self.call(self.timeouts(), &request, move |channel, request| async move {
-            let mut client = GroupsClient::new(channel).max_decoding_message_size(limit);
-            client.list_parked(request).await
-        })
-        .await
+        self.call(&request).await
     }
 
     /// Redelivers parked events with a fresh count of attempts. If the group has no room for all of them, the answer
@@ -180,10 +140,7 @@ impl Client {
         &self,
         request: v1::ReplayParkedRequest,
     ) -> Result<v1::ReplayParkedResponse, Error> {
-        self.call(self.timeouts(), &request, |channel, request| async move {
-            GroupsClient::new(channel).replay_parked(request).await
-        })
-        .await
+        self.call(&request).await
     }
 
     /// Removes events from a group's parked list and returns their number. The number omits events purged by an attempt
@@ -203,9 +160,6 @@ impl Client {
         &self,
         request: v1::PurgeParkedRequest,
     ) -> Result<v1::PurgeParkedResponse, Error> {
-        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
-            GroupsClient::new(channel).purge_parked(request).await
-        });
-        answer.await
+        self.call(&request).await
     }
 }

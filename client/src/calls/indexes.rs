@@ -1,7 +1,6 @@
 //! The [`Client`] calls for indexes.
 
 use tidemark_proto::v1;
-use tidemark_proto::v1::indexes_client::IndexesClient;
 
 use crate::client::Client;
 use crate::error::Error;
@@ -19,14 +18,7 @@ impl Client {
         definition: v1::IndexDefinition,
     ) -> Result<v1::Index, Error> {
         let request = v1::CreateIndexRequest { boundary: boundary.into(), definition: Some(definition) };
-        let answer = self
-            .call(self.timeouts(), &request, |channel, request| async move {
-                IndexesClient::new(channel)
-                    .max_decoding_message_size(self.options().max_message_bytes)
-                    .create_index(request)
-                    .await
-            })
-            .await?;
+        let answer = self.call(&request).await?;
         Ok(answer.index.unwrap_or_default())
     }
 
@@ -41,10 +33,7 @@ impl Client {
         name: impl Into<String>,
     ) -> Result<(), Error> {
         let request = v1::DropIndexRequest { boundary: boundary.into(), name: name.into() };
-        let dropped = self.remove(&request, |channel, request| async move {
-            IndexesClient::new(channel).drop_index(request).await
-        });
-        dropped.await.map(drop)
+        self.remove(&request).await.map(drop)
     }
 
     /// Returns the definition of an index, and its state and progress on the node that answers.
@@ -57,14 +46,7 @@ impl Client {
         name: impl Into<String>,
     ) -> Result<v1::Index, Error> {
         let request = v1::GetIndexRequest { boundary: boundary.into(), name: name.into() };
-        let answer = self
-            .call(self.timeouts(), &request, |channel, request| async move {
-                IndexesClient::new(channel)
-                    .max_decoding_message_size(self.options().max_message_bytes)
-                    .get_index(request)
-                    .await
-            })
-            .await?;
+        let answer = self.call(&request).await?;
         Ok(answer.index.unwrap_or_default())
     }
 
@@ -74,13 +56,7 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn list_indexes(&self, request: v1::ListIndexesRequest) -> Result<Vec<v1::Index>, Error> {
-        let limit = self.options().max_message_bytes;
-        let ask = |request| async move {
-            self.call(self.timeouts(), &request, move |channel, request| async move {
-                IndexesClient::new(channel).max_decoding_message_size(limit).list_indexes(request).await
-            })
-            .await
-        };
+        let ask = |request| async move { self.call(&request).await };
         Ok(all_pages(request, ask).await?.indexes)
     }
 }

@@ -1,6 +1,6 @@
 //! The [`Client`] calls for leases.
 
-use tidemark_proto::v1::{self, leases_client::LeasesClient};
+use tidemark_proto::v1;
 
 use crate::client::Client;
 use crate::error::Error;
@@ -12,13 +12,7 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn list_leases(&self) -> Result<Vec<v1::Lease>, Error> {
-        let limit = self.options().max_message_bytes;
-        let ask = |request| async move {
-            self.call(self.timeouts(), &request, move |channel, request| async move {
-                LeasesClient::new(channel).max_decoding_message_size(limit).list_leases(request).await
-            })
-            .await
-        };
+        let ask = |request| async move { self.call(&request).await };
         Ok(all_pages(v1::ListLeasesRequest::default(), ask).await?.leases)
     }
 }

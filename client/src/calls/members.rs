@@ -1,6 +1,6 @@
 //! Calls that are about one member. Any node forwards them.
 
-use tidemark_proto::v1::{self, cluster_client::ClusterClient};
+use tidemark_proto::v1;
 
 use crate::client::Client;
 use crate::error::Error;
@@ -11,10 +11,7 @@ impl Client {
     /// # Errors
     /// The member is unknown or down, or the others would be no majority.
     pub async fn drain(&self, request: v1::DrainRequest) -> Result<v1::DrainResponse, Error> {
-        self.call(self.timeouts(), &request, |channel, request| async move {
-            ClusterClient::new(channel).drain(request).await
-        })
-        .await
+        self.call(&request).await
     }
 
     /// Lists all client connections of a member.
@@ -24,12 +21,8 @@ impl Client {
     pub async fn list_connections(&self, node_id: u64) -> Result<Vec<v1::ClientConnection>, Error> {
         let (mut request, mut all) =
             (v1::ListConnectionsRequest { node_id, ..Default::default() }, Vec::new());
-        let bytes = self.options().max_message_bytes;
         loop {
-            let page = self.call(self.timeouts(), &request, |channel, request| async move {
-                ClusterClient::new(channel).max_decoding_message_size(bytes).list_connections(request).await
-            });
-            let page = page.await?;
+            let page = self.call(&request).await?;
             all.extend(page.connections);
             if page.next_id == 0 {
                 return Ok(all);
@@ -43,10 +36,6 @@ impl Client {
     /// # Errors
     /// The member is unknown or down.
     pub async fn diagnostics(&self, node_id: u64) -> Result<v1::GetDiagnosticsResponse, Error> {
-        let (request, bytes) = (v1::GetDiagnosticsRequest { node_id }, self.options().max_message_bytes);
-        let gathered = self.call(self.timeouts(), &request, |channel, request| async move {
-            ClusterClient::new(channel).max_decoding_message_size(bytes).get_diagnostics(request).await
-        });
-        gathered.await
+        self.call(&v1::GetDiagnosticsRequest { node_id }).await
     }
 }

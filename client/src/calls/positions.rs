@@ -1,7 +1,6 @@
 //! The [`Client`] calls that delete and rewind stored positions.
 
 use tidemark_proto::v1;
-use tidemark_proto::v1::subscriptions_client::SubscriptionsClient;
 
 use crate::client::Client;
 use crate::error::Error;
@@ -12,10 +11,7 @@ impl Client {
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::SubscriberBusy`](crate::ApiError::SubscriberBusy) while the subscriber is connected.
     pub async fn rewind_position(&self, request: v1::RewindPositionRequest) -> Result<v1::Position, Error> {
-        let answer = self.call(self.timeouts(), &request, |channel, request| async move {
-            SubscriptionsClient::new(channel).rewind_position(request).await
-        });
-        Ok(answer.await?.position.unwrap_or_default())
+        Ok(self.call(&request).await?.position.unwrap_or_default())
     }
 
     /// Deletes the stored position of a subscriber, the relay or a tracked source, which releases the events that it holds.
@@ -34,9 +30,6 @@ impl Client {
         &self,
         request: v1::DeletePositionRequest,
     ) -> Result<v1::DeletePositionResponse, Error> {
-        let deleted = self.remove(&request, |channel, request| async move {
-            SubscriptionsClient::new(channel).delete_position(request).await
-        });
-        deleted.await
+        self.remove(&request).await
     }
 }

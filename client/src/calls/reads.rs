@@ -113,9 +113,7 @@ impl Client {
         &self,
         mut request: v1::CountEventsRequest,
     ) -> Result<v1::CountEventsResponse, Error> {
-        let ask = |request| {
-            self.event_store(request, |mut client, request| async move { client.count_events(request).await })
-        };
+        let ask = |request| async move { self.call(&request).await };
         let mut total = ask(request.clone()).await?;
         let ends = [request.until_position, total.head_position].into_iter().flatten();
         request.until_position = ends.min_by_key(order);
@@ -176,12 +174,7 @@ impl Client {
         &self,
         request: v1::GetWriteContextRequest,
     ) -> Result<v1::GetWriteContextResponse, Error> {
-        let ask = |request| {
-            self.event_store(
-                request,
-                |mut client, request| async move { client.get_write_context(request).await },
-            )
-        };
+        let ask = |request| async move { self.call(&request).await };
         all_pages(request, ask).await
     }
 
@@ -209,8 +202,7 @@ impl Client {
         &self,
         request: v1::GetDependentsRequest,
     ) -> Result<v1::GetDependentsResponse, Error> {
-        self.event_store(request, |mut client, request| async move { client.get_dependents(request).await })
-            .await
+        self.call(&request).await
     }
 
     /// Returns how far a source has been imported into a boundary by saves with
@@ -222,8 +214,7 @@ impl Client {
         &self,
         request: v1::GetTrackingRequest,
     ) -> Result<v1::GetTrackingResponse, Error> {
-        self.event_store(request, |mut client, request| async move { client.get_tracking(request).await })
-            .await
+        self.call(&request).await
     }
 
     /// How one node would answer a query now: which indexes it uses and what it costs. With a `count`, one page of the plans.
@@ -234,12 +225,7 @@ impl Client {
         &self,
         request: v1::ExplainQueryRequest,
     ) -> Result<v1::ExplainQueryResponse, Error> {
-        let ask = |request| {
-            self.event_store(
-                request,
-                |mut client, request| async move { client.explain_query(request).await },
-            )
-        };
+        let ask = |request| async move { self.call(&request).await };
         all_pages(request, ask).await
     }
 }

@@ -1,6 +1,5 @@
 //! The [`Client`] calls for scheduled and conditional events.
 
-use tidemark_proto::v1::schedules_client::SchedulesClient;
 use tidemark_proto::{ApiError, v1};
 
 use crate::client::Client;
@@ -15,12 +14,7 @@ impl Client {
         &self,
         request: v1::ListScheduledRequest,
     ) -> Result<v1::ListScheduledResponse, Error> {
-        let limit = self.options().max_message_bytes;
-        let page = self.call(self.timeouts(), &request, move |channel, request| async move {
-            let mut client = SchedulesClient::new(channel).max_decoding_message_size(limit);
-            client.list_scheduled(request).await
-        });
-        let mut page = page.await?;
+        let mut page = self.call(&request).await?;
         for mut event in std::mem::take(&mut page.events) {
             if let Some(condition) = event.condition.as_mut().filter(|condition| condition.next_index > 0) {
                 let rest = v1::GetWriteContextRequest {
@@ -75,10 +69,7 @@ impl Client {
         &self,
         request: v1::CancelScheduledRequest,
     ) -> Result<v1::CancelScheduledResponse, Error> {
-        let cancelled = self.remove(&request, |channel, request| async move {
-            SchedulesClient::new(channel).cancel_scheduled(request).await
-        });
-        cancelled.await
+        self.remove(&request).await
     }
 
     /// Moves a scheduled event to another time, in milliseconds since 1970, and returns its new position. A time in the
@@ -121,10 +112,7 @@ impl Client {
         &self,
         request: v1::RescheduleScheduledRequest,
     ) -> Result<v1::RescheduleScheduledResponse, Error> {
-        self.call(self.timeouts(), &request, |channel, request| async move {
-            SchedulesClient::new(channel).reschedule_scheduled(request).await
-        })
-        .await
+        self.call(&request).await
     }
 
     /// Returns the outcome of a conditional event: pending, its position, or why it never happens. The boundary keeps
@@ -138,9 +126,6 @@ impl Client {
         handle: u64,
     ) -> Result<v1::GetScheduledOutcomeResponse, Error> {
         let request = v1::GetScheduledOutcomeRequest { boundary: boundary.into(), handle, consistency: None };
-        self.call(self.timeouts(), &request, |channel, request| async move {
-            SchedulesClient::new(channel).get_scheduled_outcome(request).await
-        })
-        .await
+        self.call(&request).await
     }
 }

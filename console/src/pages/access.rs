@@ -6,7 +6,7 @@ use tidemark_proto::{
     ApiError,
     query_text::observed_text,
     text::{figures::grouped, grant},
-    v1::{self, AccessMode, AuditLevel, Right, access_client::AccessClient},
+    v1::{self, AccessMode, AuditLevel, Right},
 };
 
 use super::{ROWS, role, user};
@@ -20,7 +20,7 @@ use crate::{
         table::{Table, cells, pager},
         time,
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 const USERS: Table<4> =
@@ -41,10 +41,10 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     let (from_user, from_role) =
         (visit.params.text("users").to_owned(), visit.params.text("roles").to_owned());
     let (access, users, roles, refusals, history) = tokio::join!(
-        call!(visit, AccessClient.get_access, v1::GetAccessRequest {}),
-        call!(visit, AccessClient.list_users, v1::ListUsersRequest { from_name: from_user, count: ROWS }),
-        call!(visit, AccessClient.list_roles, v1::ListRolesRequest { from_name: from_role, count: ROWS }),
-        call!(visit, AccessClient.list_refusals, v1::ListRefusalsRequest {}),
+        visit.call(v1::GetAccessRequest {}),
+        visit.call(v1::ListUsersRequest { from_name: from_user, count: ROWS }),
+        visit.call(v1::ListRolesRequest { from_name: from_role, count: ROWS }),
+        visit.call(v1::ListRefusalsRequest {}),
         history::of(visit, None),
     );
     let body = html! {

@@ -9,10 +9,7 @@ use tidemark_proto::{
         figures::{bytes, grouped},
         health,
     },
-    v1::{
-        self, BoundaryState, boundaries_client::BoundariesClient, cluster_client::ClusterClient,
-        groups_client::GroupsClient, leases_client::LeasesClient, subscriptions_client::SubscriptionsClient,
-    },
+    v1::{self, BoundaryState},
 };
 
 use super::ROWS;
@@ -27,7 +24,7 @@ use crate::{
         table::{Table, cells, pager},
         time,
     },
-    visit::{self, Visit, call},
+    visit::{self, Visit},
 };
 
 /// Boundaries, groups and leases that are looked at for problems.
@@ -51,7 +48,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         name_contains: name.to_owned(),
     };
     let page = async {
-        let page = call!(visit, BoundariesClient.list_boundaries, request).await?;
+        let page = visit.call(request).await?;
         Ok((join_all(page.boundaries.iter().map(|boundary| row(visit, boundary))).await, page.next_name))
     };
     let (page, health, activity) = tokio::join!(page, health(visit), activity::graphs(visit));
@@ -89,8 +86,7 @@ pub(crate) async fn create(visit: &Visit) -> Result<Answer, ApiError> {
     let (name, description) = (visit.params.trimmed("name"), visit.params.trimmed("description").to_owned());
     let definition =
         Some(v1::BoundaryDefinition { name: name.to_owned(), description, ..Default::default() });
-    call!(visit, BoundariesClient.create_boundary, v1::CreateBoundaryRequest { definition, wait_ms: None })
-        .await?;
+    visit.call(v1::CreateBoundaryRequest { definition, wait_ms: None }).await?;
     Ok(Change::Created.shown_at(&links::boundary(name)))
 }
 
@@ -103,15 +99,14 @@ async fn health(visit: &Visit) -> Markup {
     let all =
         v1::ListBoundariesRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
     let subscribers = v1::ListSubscriptionsRequest { count: WATCHED_MAX, ..Default::default() };
-    let subscribers =
-        visit.has_leader().then(|| call!(visit, SubscriptionsClient.list_subscriptions, subscribers));
+    let subscribers = visit.has_leader().then(|| visit.call(subscribers));
     let (subscribers, node, cluster, groups, leases, all) = tokio::join!(
         futures::future::OptionFuture::from(subscribers),
-        call!(visit, ClusterClient.get_node_state, v1::GetNodeStateRequest { check_schedule: true }),
-        call!(visit, ClusterClient.get_cluster_info, v1::GetClusterInfoRequest {}),
-        call!(visit, GroupsClient.list_groups, groups),
-        call!(visit, LeasesClient.list_leases, leases),
-        call!(visit, BoundariesClient.list_boundaries, all),
+        visit.call(v1::GetNodeStateRequest { check_schedule: true }),
+        visit.call(v1::GetClusterInfoRequest {}),
+        visit.call(groups),
+        visit.call(leases),
+        visit.call(all),
     );
     let mut found = Vec::new();
     found.extend(cluster.iter().flat_map(|cluster| problems::of_cluster(cluster, visit.node.wall_clock_ms)));
@@ -179,10 +174,7 @@ async fn row(visit: &Visit, boundary: &v1::Boundary) -> [Markup; 6] {
     let mut size = None;
     if visit.is_open() || rights.into_iter().any(|right| visit.is_granted(right, &name)) {
         let request = v1::GetBoundaryRequest { name: name.clone(), consistency: visit::local() };
-        size = call!(visit, BoundariesClient.get_boundary, request)
-            .await
-            .ok()
-            .and_then(|found| found.statistics);
+        size = visit.call(request).await.ok().and_then(|found| found.statistics);
     }
     cells![
         { a data-row href=(link) { (name) } },

@@ -4,10 +4,7 @@ use maud::html;
 use tidemark_proto::{
     ApiError,
     causation::chain::{Chain, Source},
-    v1::{
-        self, boundaries_client::BoundariesClient, event_store_client::EventStoreClient,
-        indexes_client::IndexesClient,
-    },
+    v1,
 };
 
 use super::{ROWS, event};
@@ -16,7 +13,7 @@ use crate::{
         event_row::{mention, preview},
         layout::{Answer, Page},
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
@@ -53,7 +50,7 @@ impl Source for Visit {
     async fn events(&self, request: v1::GetEventsRequest) -> Result<v1::GetEventsResponse, ApiError> {
         check_readable(self, &request.boundary)?;
         let request = v1::GetEventsRequest { consistency: self.consistency(), ..request };
-        call!(self, EventStoreClient.get_events, request).await
+        self.call(request).await
     }
 
     async fn indexes(&self, request: v1::ListIndexesRequest) -> Result<Vec<v1::Index>, ApiError> {
@@ -61,13 +58,13 @@ impl Source for Visit {
         if !self.has_leader() {
             return Ok(Vec::new());
         }
-        Ok(call!(self, IndexesClient.list_indexes, request).await?.indexes)
+        Ok(self.call(request).await?.indexes)
     }
 
     async fn boundaries(&self, count: u32) -> Result<Vec<v1::Boundary>, ApiError> {
         let request =
             v1::ListBoundariesRequest { count, consistency: self.consistency(), ..Default::default() };
-        Ok(call!(self, BoundariesClient.list_boundaries, request).await?.boundaries)
+        Ok(self.call(request).await?.boundaries)
     }
 }
 

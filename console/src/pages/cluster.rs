@@ -8,7 +8,7 @@ use tidemark_proto::{
         figures::{bytes, grouped},
         health, scrub,
     },
-    v1::{self, MemberInfo, Role, change_members_request, cluster_client::ClusterClient},
+    v1::{self, MemberInfo, Role, change_members_request},
 };
 
 use crate::{
@@ -21,7 +21,7 @@ use crate::{
         shell_command::{Same, to_copy},
         table::{Table, cells},
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 const MEMBERS: Table<9> = Table([
@@ -44,7 +44,7 @@ const OTHER_CHANGES: [(&str, &str); 3] = [
 ];
 
 pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
-    let cluster = call!(visit, ClusterClient.get_cluster_info, v1::GetClusterInfoRequest {}).await?;
+    let cluster = visit.call(v1::GetClusterInfoRequest {}).await?;
     let body = html! {
         div #members data-refresh {
             p { (summary(visit, &cluster)) }
@@ -82,9 +82,7 @@ pub(crate) async fn promote(visit: &Visit) -> Result<Answer, ApiError> {
 }
 
 async fn change(visit: &Visit, change: change_members_request::Change) -> Result<(), ApiError> {
-    call!(visit, ClusterClient.change_members, v1::ChangeMembersRequest { change: Some(change) })
-        .await
-        .map(drop)
+    visit.call(v1::ChangeMembersRequest { change: Some(change) }).await.map(drop)
 }
 
 fn summary(visit: &Visit, cluster: &v1::GetClusterInfoResponse) -> String {

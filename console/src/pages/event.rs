@@ -10,7 +10,7 @@ use tidemark_proto::{
     is_json,
     query_text::{criterion_text, observed_text, query_text},
     text::figures::bytes,
-    v1::{self, Direction, Position, Tag, event_store_client::EventStoreClient},
+    v1::{self, Direction, Position, Tag},
 };
 
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
         shell_command::Same,
         time,
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 /// Items of each list of related events.
@@ -112,7 +112,7 @@ async fn read(
         direction: direction.into(),
         consistency,
     };
-    call!(visit, EventStoreClient.get_events, request).await
+    visit.call(request).await
 }
 
 fn gone(visit: &Visit, position: Position, led_to: &Markup) -> Answer {
@@ -192,7 +192,7 @@ async fn because_of(visit: &Visit, write_id: &str) -> Markup {
         count: RELATED_MAX,
         handle: 0,
     };
-    let context = match call!(visit, EventStoreClient.get_write_context, request).await {
+    let context = match visit.call(request).await {
         Ok(context) => context,
         // The save's first event has expired, and no context is stored.
         Err(ApiError::NotFound { .. }) => Default::default(),
@@ -252,7 +252,7 @@ async fn led_to(visit: &Visit, position: Position) -> Markup {
         count: RELATED_MAX,
         consistency: visit.consistency(),
     };
-    failure::part(visit, call!(visit, EventStoreClient.get_dependents, request).await, |page| {
+    failure::part(visit, visit.call(request).await, |page| {
         let next = page.next_position.map(|next| observed_text(Some(&next)));
         html! {
             @if page.dependents.is_empty() && next.is_none() {

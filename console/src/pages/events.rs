@@ -7,7 +7,7 @@ use tidemark_proto::{
     query_text::{QueryTextError, name_text, observed_text, parse_redundant_query, query_text},
     text::figures::counted,
     text::times,
-    v1::{self, Direction, Position, Tag, event_store_client::EventStoreClient},
+    v1::{self, Direction, Position, Tag},
 };
 
 use super::{ROWS, matches};
@@ -21,7 +21,7 @@ use crate::{
         table::pager,
         time,
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 /// Plans that are named. A query rarely has more alternatives.
@@ -66,11 +66,8 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     let same = same(&request);
     let orders_by_time = query.as_ref().is_some_and(times::orders_by_time);
     let table = EventTable::new(visit.boundary(), query.as_ref());
-    let (page, plan, matches) = tokio::join!(
-        call!(visit, EventStoreClient.get_events, request),
-        explain(visit, query.clone()),
-        matches::summary(visit, query)
-    );
+    let (page, plan, matches) =
+        tokio::join!(visit.call(request), explain(visit, query.clone()), matches::summary(visit, query));
     if let Err(error) = &page
         && failure::is_boundary_gone(error)
     {
@@ -101,7 +98,7 @@ async fn explain(visit: &Visit, query: Option<v1::Query>) -> Option<v1::ExplainQ
         from_index: 0,
         count: PLANS_MAX,
     };
-    call!(visit, EventStoreClient.explain_query, request).await.ok()
+    visit.call(request).await.ok()
 }
 
 impl Search<'_> {

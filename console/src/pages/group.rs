@@ -6,7 +6,7 @@ use tidemark_proto::{
     ApiError,
     query_text::{observed_text, query_text},
     text::figures::{duration_ms, grouped},
-    v1::{self, groups_client::GroupsClient},
+    v1,
 };
 
 use super::{ROWS, groups, parked};
@@ -20,7 +20,7 @@ use crate::{
         table::{Table, cells, pager},
         time,
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 const PARKED: Table<4> =
@@ -35,8 +35,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
         consistency: visit.consistency(),
     };
     let from = visit.params.position("from")?;
-    let (group, parked) =
-        tokio::join!(call!(visit, GroupsClient.get_group, request), parked::page(visit, from, ROWS));
+    let (group, parked) = tokio::join!(visit.call(request), parked::page(visit, from, ROWS));
     let group = group?.group.unwrap_or_default();
     let consumer = |one: &v1::Consumer| cells![{ @if one.name.is_empty() { "without a name" } (one.name) }, { (one.node_id) }, { (grouped(one.in_flight)) }];
     let none = if visit.has_leader() {

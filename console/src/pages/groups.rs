@@ -7,7 +7,7 @@ use serde_json::json;
 use tidemark_proto::{
     ApiError,
     text::figures::{duration_ms, grouped},
-    v1::{self, groups_client::GroupsClient},
+    v1,
 };
 
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
         shell_command::Same,
         table::{Table, cells, pager},
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 /// More than other lists have, so that most clusters see all their parked groups on top.
@@ -46,7 +46,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         name_contains: name.to_owned(),
         from_boundary: from_boundary.to_owned(),
     };
-    let rows = failure::part(visit, call!(visit, GroupsClient.list_groups, request).await, |mut page| {
+    let rows = failure::part(visit, visit.call(request).await, |mut page| {
         page.groups.sort_by_key(|group| Reverse(group.parked));
         let link = |boundary, from| {
             links::with(visit.uri.path(), &[("name", name), ("in", boundary), ("from", from)])

@@ -5,9 +5,7 @@ use serde_json::json;
 use tidemark_proto::{
     ApiError,
     text::figures::{counted, duration_ms, grouped},
-    v1::{
-        self, LeaseKind, RelayState, leases_client::LeasesClient, subscriptions_client::SubscriptionsClient,
-    },
+    v1::{self, LeaseKind, RelayState},
 };
 
 use super::ROWS;
@@ -19,7 +17,7 @@ use crate::{
         shell_command::Same,
         table::{Table, cells, pager},
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 const LEASES: Table<6> = Table([
@@ -47,9 +45,8 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         from_token: token("subscribers"),
         count: ROWS,
     };
-    let (leases, subscriptions) = tokio::join!(call!(visit, LeasesClient.list_leases, leases), async {
-        let asked =
-            visit.has_leader().then(|| call!(visit, SubscriptionsClient.list_subscriptions, subscriptions));
+    let (leases, subscriptions) = tokio::join!(visit.call(leases), async {
+        let asked = visit.has_leader().then(|| visit.call(subscriptions));
         futures::future::OptionFuture::from(asked).await
     });
     let body = html! {

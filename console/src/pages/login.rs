@@ -5,10 +5,7 @@ use axum::{
     response::{IntoResponse, Redirect},
 };
 use maud::html;
-use tidemark_proto::{
-    ApiError, Retry,
-    v1::{self, access_client::AccessClient},
-};
+use tidemark_proto::{ApiError, Retry, v1};
 
 use crate::{
     Credentials,
@@ -18,7 +15,7 @@ use crate::{
         form,
         layout::{Answer, Page},
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 pub(crate) async fn form(visit: &Visit) -> Result<Answer, ApiError> {
@@ -43,7 +40,7 @@ pub(crate) async fn log_out(visit: &Visit) -> Result<Answer, ApiError> {
     if let Some(id) =
         visit.login.as_ref().map(|login| login.session_id).filter(|id| *id > 0 && visit.has_leader())
     {
-        let _ = call!(visit, AccessClient.revoke_token, v1::RevokeTokenRequest { id }).await;
+        let _ = visit.call(v1::RevokeTokenRequest { id }).await;
     }
     Ok(redirect(visit, links::HOME, None))
 }
@@ -55,16 +52,13 @@ async fn check(visit: &Visit) -> Result<Login, ApiError> {
             user: params.trimmed("user").to_owned(),
             password: params.text("password").to_owned(),
         };
-        let session = call!(visit, AccessClient.log_in, request).await?;
+        let session = visit.call(request).await?;
         return Login::new(session.token.unwrap_or_default().id, &session.secret);
     }
     let login = Login::new(0, params.text("token"))?;
-    let authorization = login.authorization();
-    let asked = visit.read(v1::GetCallerRequest {}, |api, mut request| async move {
-        request.metadata_mut().insert("authorization", authorization);
-        AccessClient::new(api).get_caller(request).await
-    });
-    asked.await.map(|_| login)
+    let mut request = visit.request(v1::GetCallerRequest {});
+    request.metadata_mut().insert("authorization", login.authorization());
+    visit.read(request).await.map(|_| login)
 }
 
 /// The page that the visitor wanted, if it is one of the console.

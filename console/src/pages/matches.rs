@@ -19,7 +19,7 @@ use super::events;
 use crate::{
     links,
     parts::layout::Answer,
-    visit::{READ_TIMEOUT, Visit, call},
+    visit::{READ_TIMEOUT, Visit},
 };
 
 pub(super) async fn summary(visit: &Visit, query: Option<v1::Query>) -> Markup {
@@ -29,7 +29,7 @@ pub(super) async fn summary(visit: &Visit, query: Option<v1::Query>) -> Markup {
         return html! { p { a href=(link) { "Download all events" } } };
     }
     let request = v1::CountEventsRequest { boundary, query, consistency, ..Default::default() };
-    let count = call!(visit, EventStoreClient.count_events, request).await;
+    let count = visit.call(request).await;
     html! {
         p {
             @match count {

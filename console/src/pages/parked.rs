@@ -5,7 +5,7 @@ use tidemark_proto::{
     ApiError,
     query_text::observed_text,
     text::figures::counted,
-    v1::{self, Position, groups_client::GroupsClient},
+    v1::{self, Position},
 };
 use tokio::time::Instant;
 
@@ -17,7 +17,7 @@ use crate::{
         layout::{Answer, Page},
         notice::Change,
     },
-    visit::{READ_TIMEOUT, Visit, call},
+    visit::{READ_TIMEOUT, Visit},
 };
 
 /// Parked events that are read at a time to find the last one.
@@ -40,7 +40,7 @@ pub(super) async fn page(
     let (boundary, group) = names(visit);
     let request =
         v1::ListParkedRequest { boundary, group, from_position, count, consistency: visit.consistency() };
-    call!(visit, GroupsClient.list_parked, request).await
+    visit.call(request).await
 }
 
 pub(crate) async fn confirm_replay(visit: &Visit) -> Result<Answer, ApiError> {
@@ -67,7 +67,7 @@ pub(crate) async fn replay(visit: &Visit) -> Result<Answer, ApiError> {
     for (first, last) in ranges(visit)? {
         let (boundary, group) = names(visit);
         let request = v1::ReplayParkedRequest { boundary, group, first: Some(first), last: Some(last) };
-        let answer = call!(visit, GroupsClient.replay_parked, request).await?;
+        let answer = visit.call(request).await?;
         replayed += answer.replayed;
         if answer.next_position.is_some() {
             return Ok(Change::PartlyReplayed.of_events(replayed, &group_link(visit)));
@@ -86,7 +86,7 @@ pub(crate) async fn skip(visit: &Visit) -> Result<Answer, ApiError> {
         let confirm = !visit.params.text("loss").is_empty();
         let request =
             v1::PurgeParkedRequest { boundary, group, first: Some(first), last: Some(last), confirm };
-        skipped += match call!(visit, GroupsClient.purge_parked, request).await {
+        skipped += match visit.call(request).await {
             Err(ApiError::InvalidRequest { field, why }) if field == "confirm" => {
                 return Ok(confirm_loss(visit, &why, skipped));
             }

@@ -2,10 +2,7 @@
 
 use maud::{Markup, html};
 use serde_json::json;
-use tidemark_proto::{
-    ApiError,
-    v1::{self, access_client::AccessClient},
-};
+use tidemark_proto::{ApiError, v1};
 
 use super::access;
 use crate::{
@@ -16,7 +13,7 @@ use crate::{
         notice::Change,
         shell_command::Same,
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 pub(super) const PUT: &str = "/console/access/roles";
@@ -24,8 +21,7 @@ pub(super) const PUT: &str = "/console/access/roles";
 pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     let name = visit.params.text("role");
     let request = v1::ListRolesRequest { from_name: name.to_owned(), count: 1 };
-    let role =
-        call!(visit, AccessClient.list_roles, request).await?.roles.pop().filter(|role| role.name == name);
+    let role = visit.call(request).await?.roles.pop().filter(|role| role.name == name);
     let role = role.ok_or_else(|| ApiError::NotFound { what: format!("role {name}") })?;
     let body = html! {
         form.stack method="post" action=(PUT) { (fields(visit, Some(&role))) }
@@ -62,13 +58,13 @@ pub(crate) async fn put(visit: &Visit) -> Result<Answer, ApiError> {
         claims: params.lines("claims").map(str::to_owned).collect(),
         changed_at: params.position("changed_at")?,
     };
-    call!(visit, AccessClient.put_role, v1::PutRoleRequest { role: Some(role) }).await?;
+    visit.call(v1::PutRoleRequest { role: Some(role) }).await?;
     Ok(Change::Saved.shown_at(&links::role(params.trimmed("name"))))
 }
 
 pub(crate) async fn delete(visit: &Visit) -> Result<Answer, ApiError> {
     let name = visit.params.text("role");
     visit.params.confirms(name)?;
-    call!(visit, AccessClient.delete_role, v1::DeleteRoleRequest { name: name.to_owned() }).await?;
+    visit.call(v1::DeleteRoleRequest { name: name.to_owned() }).await?;
     Ok(Change::Removed.shown_at(links::ACCESS))
 }

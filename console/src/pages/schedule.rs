@@ -6,7 +6,7 @@ use tidemark_proto::{
     ApiError,
     query_text::{observation_text, observed_text},
     text::figures::{counted, duration_ms},
-    v1::{self, schedules_client::SchedulesClient},
+    v1,
 };
 
 use super::ROWS;
@@ -20,7 +20,7 @@ use crate::{
         table::{Table, cells, pager},
         time,
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 /// Conditions of one event that are shown.
@@ -38,7 +38,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         consistency: visit.consistency(),
     };
     let own = links::tab(boundary, "schedule");
-    let rows = failure::part(visit, call!(visit, SchedulesClient.list_scheduled, request).await, |page| {
+    let rows = failure::part(visit, visit.call(request).await, |page| {
         let next = page.next_position.map(|next| links::with(&own, &[("from", &observed_text(Some(&next)))]));
         html! {
             @if !page.events.is_empty() { p.muted { (counted(page.scheduled, "event")) " in all, the earliest first." } }
@@ -54,7 +54,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
 pub(crate) async fn cancel(visit: &Visit) -> Result<Answer, ApiError> {
     let (position, handle) = (visit.params.position("position")?, visit.params.number("handle")?);
     let request = v1::CancelScheduledRequest { boundary: visit.boundary().to_owned(), position, handle };
-    call!(visit, SchedulesClient.cancel_scheduled, request).await?;
+    visit.call(request).await?;
     Ok(Change::Cancelled.shown_at(&links::tab(visit.boundary(), "schedule")))
 }
 
@@ -67,7 +67,7 @@ pub(crate) async fn reschedule(visit: &Visit) -> Result<Answer, ApiError> {
         handle,
         deliver_at_ms: at_ms as i64,
     };
-    call!(visit, SchedulesClient.reschedule_scheduled, request).await?;
+    visit.call(request).await?;
     Ok(Change::Moved.shown_at(&links::tab(visit.boundary(), "schedule")))
 }
 

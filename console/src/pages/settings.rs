@@ -11,10 +11,7 @@ use tidemark_proto::{
         index::{FieldText, condition_text, fields_text},
         retention,
     },
-    v1::{
-        self, BoundaryState, IndexState, boundaries_client::BoundariesClient,
-        erasures_client::ErasuresClient, indexes_client::IndexesClient,
-    },
+    v1::{self, BoundaryState, IndexState},
 };
 
 use super::{boundaries, events};
@@ -28,7 +25,7 @@ use crate::{
         table::{Table, cells},
         time,
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 const INDEXES: Table<5> =
@@ -47,12 +44,8 @@ const ERASURES_MAX: u32 = 20;
 pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     let name = visit.boundary();
     let request = v1::GetBoundaryRequest { name: name.to_owned(), consistency: visit.consistency() };
-    let (found, indexes, erasures, history) = tokio::join!(
-        call!(visit, BoundariesClient.get_boundary, request),
-        indexes(visit),
-        erasures(visit),
-        history::of(visit, Some(name))
-    );
+    let (found, indexes, erasures, history) =
+        tokio::join!(visit.call(request), indexes(visit), erasures(visit), history::of(visit, Some(name)));
     let is_active = found
         .as_ref()
         .is_ok_and(|found| found.boundary.as_ref().is_some_and(|one| one.state() == BoundaryState::Active));
@@ -63,7 +56,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     if found.as_ref().is_ok_and(|found| found.boundary.as_ref().and_then(retention::of).is_some()) {
         let request = v1::ListHoldsRequest { boundary: name.to_owned(), consistency: visit.consistency() };
         // They need the right to manage the boundary.
-        holds = call!(visit, BoundariesClient.list_holds, request).await.unwrap_or_default().holds;
+        holds = visit.call(request).await.unwrap_or_default().holds;
     }
     let body = html! {
         section #facts data-refresh { (failure::part(visit, found, |found| facts(visit, found, &holds))) }
@@ -86,18 +79,13 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
 
 pub(crate) async fn retry(visit: &Visit) -> Result<Answer, ApiError> {
     let request = v1::RetryBoundaryRequest { name: visit.boundary().to_owned(), wait_ms: None };
-    call!(visit, BoundariesClient.retry_boundary, request).await?;
+    visit.call(request).await?;
     Ok(Change::Retried.shown_at(&links::tab(visit.boundary(), "settings")))
 }
 
 pub(crate) async fn delete(visit: &Visit) -> Result<Answer, ApiError> {
     visit.params.confirms(visit.boundary())?;
-    call!(
-        visit,
-        BoundariesClient.delete_boundary,
-        v1::DeleteBoundaryRequest { name: visit.boundary().to_owned() }
-    )
-    .await?;
+    visit.call(v1::DeleteBoundaryRequest { name: visit.boundary().to_owned() }).await?;
     Ok(Change::Deleted.shown_at(links::HOME))
 }
 
@@ -116,7 +104,7 @@ pub(crate) async fn create_index(visit: &Visit) -> Result<Answer, ApiError> {
     };
     let request =
         v1::CreateIndexRequest { boundary: visit.boundary().to_owned(), definition: Some(definition) };
-    call!(visit, IndexesClient.create_index, request).await?;
+    visit.call(request).await?;
     Ok(Change::Indexed.shown_at(&links::tab(visit.boundary(), "settings")))
 }
 
@@ -125,7 +113,7 @@ pub(crate) async fn drop_index(visit: &Visit) -> Result<Answer, ApiError> {
         boundary: visit.boundary().to_owned(),
         name: visit.params.text("name").to_owned(),
     };
-    call!(visit, IndexesClient.drop_index, request).await?;
+    visit.call(request).await?;
     Ok(Change::Dropped.shown_at(&links::tab(visit.boundary(), "settings")))
 }
 
@@ -137,7 +125,7 @@ async fn erasures(visit: &Visit) -> Markup {
         consistency: visit.consistency(),
         ..Default::default()
     };
-    let listed = call!(visit, ErasuresClient.list_erasures, request).await.unwrap_or_default();
+    let listed = visit.call(request).await.unwrap_or_default();
     let rows = listed.erasures.iter().map(|one| {
         cells![
             { @if one.finished_at.is_some() { (time::of(one.finished_at)) } },
@@ -215,7 +203,7 @@ async fn indexes(visit: &Visit) -> Markup {
             { @if may_manage(visit) { (form::folded("Drop", &links::tab(visit.boundary(), "settings/drop-index"), &drop)) } },
         ]
     };
-    failure::part(visit, call!(visit, IndexesClient.list_indexes, request).await, |page| {
+    failure::part(visit, visit.call(request).await, |page| {
         INDEXES.of(page.indexes.into_iter().map(row), "Only the event type and attributes have indexes.")
     })
 }

@@ -9,7 +9,7 @@ use tidemark_proto::{
         event_types::{NEEDS_UPGRADE, is_outdated, json_types, mode_text, schema_label, unlisted},
         figures::{counted, grouped},
     },
-    v1::{self, Criterion, Tag, event_types_client::EventTypesClient},
+    v1::{self, Criterion, Tag},
 };
 
 use super::ROWS;
@@ -21,7 +21,7 @@ use crate::{
         shell_command::Same,
         table::{Table, cells, pager},
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 const TYPES: Table<4> = Table([("Type", "type"), ("Events", "figure"), ("Fields", "text"), ("Show", "when")]);
@@ -37,7 +37,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         consistency: visit.consistency(),
         fresh,
     };
-    let body = match call!(visit, EventTypesClient.list_event_types, request).await {
+    let body = match visit.call(request).await {
         // Otherwise each refresh of the page would begin again.
         Ok(_) if fresh => return Ok(Answer::redirect(&links::tab(boundary, "types"))),
         Err(error) if failure::is_boundary_gone(&error) => return Err(error),
@@ -109,7 +109,7 @@ async fn schemas(visit: &Visit) -> Markup {
         consistency: visit.consistency(),
         ..Default::default()
     };
-    failure::part(visit, call!(visit, EventTypesClient.list_schemas, request).await, |page| {
+    failure::part(visit, visit.call(request).await, |page| {
         let next =
             (page.next_index > 0).then(|| links::with(&own, &[("schema", &page.next_index.to_string())]));
         let rows = page.schemas.iter().map(|known| {

@@ -2,10 +2,7 @@
 
 use maud::{Markup, html};
 use serde_json::json;
-use tidemark_proto::{
-    ApiError,
-    v1::{self, access_client::AccessClient},
-};
+use tidemark_proto::{ApiError, v1};
 
 use super::access;
 use crate::{
@@ -18,7 +15,7 @@ use crate::{
         table::{Table, cells},
         time,
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 pub(super) const PUT: &str = "/console/access/users";
@@ -36,8 +33,8 @@ const TOKENS: Table<5> = Table([
 pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     let (name, own) = (name(visit), links::user(visit.params.text("user")));
     let (users, tokens) = tokio::join!(
-        call!(visit, AccessClient.list_users, v1::ListUsersRequest { from_name: name.clone(), count: 1 }),
-        call!(visit, AccessClient.list_tokens, v1::ListTokensRequest { user: name.clone() }),
+        visit.call(v1::ListUsersRequest { from_name: name.clone(), count: 1 }),
+        visit.call(v1::ListTokensRequest { user: name.clone() }),
     );
     let user = users?.users.pop().filter(|user| user.name == name);
     let user = user.ok_or_else(|| ApiError::NotFound { what: format!("user {name}") })?;
@@ -108,7 +105,7 @@ pub(crate) async fn put(visit: &Visit) -> Result<Answer, ApiError> {
         has_password: false,
         changed_at: params.position("changed_at")?,
     };
-    call!(visit, AccessClient.put_user, v1::PutUserRequest { user: Some(user) }).await?;
+    visit.call(v1::PutUserRequest { user: Some(user) }).await?;
     Ok(Change::Saved.shown_at(&links::user(params.trimmed("name"))))
 }
 
@@ -118,7 +115,7 @@ pub(crate) async fn set_password(visit: &Visit) -> Result<Answer, ApiError> {
         password: visit.params.text("password").to_owned(),
         old_password: String::new(),
     };
-    call!(visit, AccessClient.set_password, request).await?;
+    visit.call(request).await?;
     Ok(Change::PasswordSet.shown_at(&links::user(&name(visit))))
 }
 
@@ -130,7 +127,7 @@ pub(crate) async fn issue_token(visit: &Visit) -> Result<Answer, ApiError> {
         grants: access::sent_grants(&visit.params)?,
         lifetime_ms: visit.params.number::<u64>("days")?.saturating_mul(DAY_MS),
     };
-    let issued = call!(visit, AccessClient.issue_token, request).await?;
+    let issued = visit.call(request).await?;
     let body = html! {
         p.notice.warn { "Copy the token now. It is not shown again, and a reload of this page issues another one." }
         (to_copy(&issued.secret))
@@ -140,14 +137,13 @@ pub(crate) async fn issue_token(visit: &Visit) -> Result<Answer, ApiError> {
 }
 
 pub(crate) async fn revoke_token(visit: &Visit) -> Result<Answer, ApiError> {
-    call!(visit, AccessClient.revoke_token, v1::RevokeTokenRequest { id: visit.params.number("id")? })
-        .await?;
+    visit.call(v1::RevokeTokenRequest { id: visit.params.number("id")? }).await?;
     Ok(Change::Revoked.shown_at(&links::user(&name(visit))))
 }
 
 pub(crate) async fn delete(visit: &Visit) -> Result<Answer, ApiError> {
     visit.params.confirms(&name(visit))?;
-    call!(visit, AccessClient.delete_user, v1::DeleteUserRequest { name: name(visit) }).await?;
+    visit.call(v1::DeleteUserRequest { name: name(visit) }).await?;
     Ok(Change::Removed.shown_at(links::ACCESS))
 }
 

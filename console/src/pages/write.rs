@@ -6,7 +6,7 @@ use tidemark_proto::{
     ApiError,
     idempotency::new_key,
     query_text::{ObservationTextError, parse_observation},
-    v1::{self, event_store_client::EventStoreClient, event_to_save::Delivery},
+    v1::{self, event_to_save::Delivery},
 };
 
 use super::event;
@@ -19,7 +19,7 @@ use crate::{
         notice::Change,
         shell_command::Same,
     },
-    visit::{Visit, call},
+    visit::Visit,
 };
 
 pub(crate) async fn form(visit: &Visit) -> Result<Answer, ApiError> {
@@ -78,7 +78,7 @@ async fn write(visit: &Visit) -> Result<Answer, ApiError> {
         idempotency_key: params.text("key").to_owned(),
         ..Default::default()
     };
-    let written = call!(visit, EventStoreClient.save_events, request).await?;
+    let written = visit.call(request).await?;
     let change = if written.already_applied { Change::Repeated } else { Change::Written };
     Ok(match delay_ms {
         0 => change.shown_at(&links::event(boundary, written.log_position.unwrap_or_default())),

@@ -3,13 +3,10 @@
 use maud::{Markup, html};
 use tidemark_proto::{
     text::figures::grouped,
-    v1::{self, ActivityMinute, Right, cluster_client::ClusterClient},
+    v1::{self, ActivityMinute, Right},
 };
 
-use crate::{
-    failure,
-    visit::{Visit, call},
-};
+use crate::{failure, visit::Visit};
 
 /// In the units of the drawing, which is stretched to its box.
 const HEIGHT: u64 = 48;
@@ -19,7 +16,7 @@ pub(crate) async fn graphs(visit: &Visit) -> Markup {
     if !visit.is_open() && !visit.is_granted(Right::Observe, "") {
         return html! {};
     }
-    let answer = call!(visit, ClusterClient.get_activity, v1::GetActivityRequest {}).await;
+    let answer = visit.call(v1::GetActivityRequest {}).await;
     // An earlier release.
     if answer.as_ref().is_err_and(|error| error.code() == tonic::Code::Unimplemented) {
         return html! {};

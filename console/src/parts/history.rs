@@ -7,17 +7,14 @@ use tidemark_proto::{
     ApiError,
     names::{ADMIN_BOUNDARY, AUDIT_BOUNDARY},
     query_text::query_text,
-    v1::{self, Right, Tag, event_store_client::EventStoreClient},
+    v1::{self, Right, Tag},
 };
 
 use super::{
     table::{Table, cells},
     time,
 };
-use crate::{
-    failure, links,
-    visit::{Visit, call},
-};
+use crate::{failure, links, visit::Visit};
 
 /// Changes that are read of each.
 const CHANGES_MAX: u32 = 20;
@@ -83,7 +80,7 @@ async fn latest(
         consistency: visit.consistency(),
         from_position: None,
     };
-    call!(visit, EventStoreClient.get_events, request).await
+    visit.call(request).await
 }
 
 /// The catalog has the author in the metadata, and the audit in the data.

@@ -3,7 +3,6 @@
 //! Plain JSON is Connect with another form of JSON, and with lines instead of envelopes. The protocol is described at
 //! <https://connectrpc.com/docs/protocol>.
 
-mod codec;
 pub(crate) mod error;
 mod frames;
 #[cfg(fuzzing)]
@@ -24,11 +23,12 @@ use http_body_util::Full;
 use prost_reflect::MethodDescriptor;
 use tidemark_proto::{
     ApiError, CLUSTER_IDENTITY_KEY, INCARNATION_KEY, PREVIOUS_EPOCH_KEY, TRACEPARENT_KEY, TRACESTATE_KEY,
+    encoded::Encoded,
 };
 use tokio::time::{Instant, timeout_at};
 use tonic::{Status, Streaming, body::Body, metadata::MetadataMap};
 
-use self::{codec::Encoded, frames::Frames};
+use self::frames::Frames;
 use crate::{
     json,
     layer::Handler,
