@@ -1,6 +1,12 @@
 //! The credential of one call, which is checked when the call begins and for as long as it lasts.
 
-use std::{net::IpAddr, pin::Pin, sync::Arc, task::Poll, time::Duration};
+use std::{
+    net::IpAddr,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::{
@@ -38,6 +44,8 @@ const LISTED_EVERY: Duration = Duration::from_secs(600);
 
 /// What a client calls when it connects, even to log in.
 const DISCOVERY: [&str; 2] = ["Cluster.GetClusterInfo", "EventStore.GetServerInfo"];
+
+type PollCall<'c> = dyn FnMut(&mut Context<'_>) -> Poll<Result<(), ApiError>> + Send + 'c;
 
 tokio::task_local! {
     static CALL: Pass;
@@ -193,20 +201,31 @@ impl Pass {
     }
 
     /// Runs the call that was admitted with `need`. Changes of the catalog name its caller, and the audit hears of the others.
-    pub(crate) async fn attend<R>(
+    pub(crate) async fn attend<R: Send>(
         &self,
         need: Need<'_>,
-        call: impl Future<Output = Result<R, ApiError>>,
+        call: impl Future<Output = Result<R, ApiError>> + Send,
     ) -> Result<R, ApiError> {
+        let (mut call, mut response) = (pin!(call), None);
+        let mut poll = |context: &mut Context<'_>| {
+            response = Some(ready!(call.as_mut().poll(context))?);
+            Poll::Ready(Ok(()))
+        };
+        self.attend_polled(need, &mut poll).await?;
+        Ok(response.expect("the call has succeeded"))
+    }
+
+    /// The part of [`attend`](Self::attend) that is compiled once for all RPCs.
+    async fn attend_polled(&self, need: Need<'_>, poll: &mut PollCall<'_>) -> Result<(), ApiError> {
         let caller = need.is_audited.then(|| self.caller().unwrap_or_default());
-        let answer = CALL.scope(self.clone(), call).await;
+        let answer = CALL.scope(self.clone(), std::future::poll_fn(poll)).await;
         if self.is_early && !need.changes() && !need.in_every_mode {
             // It may have waited for the node to catch up, and have read what came after access was enforced.
             Box::pin(self.access.refresh()).await?;
             self.verdict(&need).refuses().map_or(Ok(()), |lack| Err(need.refusal(lack)))?;
         }
         match answer {
-            Ok(_) | Err(ApiError::OutcomeUnknown { .. }) if need.is_audited => {
+            Ok(()) | Err(ApiError::OutcomeUnknown { .. }) if need.is_audited => {
                 let why = if answer.is_ok() { "" } else { "the outcome is unknown" }.to_owned();
                 self.access
                     .record(Record { why, ..Record::of_call("Changed", caller.as_ref(), self, &need) });

@@ -5,10 +5,10 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY, record::AccessMode};
 use tidemark_raft::network::tls::CallerInfo;
 use tokio::time::Instant;
-use tonic::{Request, metadata::MetadataMap};
+use tonic::{Extensions, Request, metadata::MetadataMap};
 
 use super::{
-    AccessControl, Guarded, Pass,
+    AccessControl, Guarded, Need, Pass,
     basic::{Basic, UserAndPassword},
     connections::Connection,
     credentials::Credential,
@@ -95,7 +95,20 @@ impl<A> Gate<A> {
         request: Request<T>,
         timeout: Option<Duration>,
     ) -> Result<Admitted<'_, A, T>, ApiError> {
-        let (metadata, mut extensions, request) = request.into_parts();
+        let (metadata, extensions, request) = request.into_parts();
+        let Admitted { api, pass, deadline, connection, request: () } =
+            self.admit_need(request.need(), metadata, extensions, timeout).await?;
+        Ok(Admitted { api, request, pass, deadline, connection })
+    }
+
+    /// The part of [`admit`](Self::admit) that is compiled once for all RPCs.
+    async fn admit_need(
+        &self,
+        need: Need<'_>,
+        metadata: MetadataMap,
+        mut extensions: Extensions,
+        timeout: Option<Duration>,
+    ) -> Result<Admitted<'_, A, ()>, ApiError> {
         let Identified { credential, host, connection, deadline } = match extensions.remove() {
             Some(identified) => identified,
             None => {
@@ -104,13 +117,12 @@ impl<A> Gate<A> {
             }
         };
         let pass = Pass::new(Arc::clone(&self.access), credential, host);
-        let need = request.need();
         if self.access.raft.drain().is_on()
             && !DESPITE_DRAIN.iter().any(|prefix| need.rpc.starts_with(prefix))
         {
             return Err(ApiError::Stopping);
         }
         pass.check(&need, deadline).await?;
-        Ok(Admitted { api: &self.guarded, request, pass, deadline, connection })
+        Ok(Admitted { api: &self.guarded, request: (), pass, deadline, connection })
     }
 }

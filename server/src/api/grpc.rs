@@ -4,6 +4,7 @@
 
 mod bounded_body;
 mod bounds;
+mod boxed_methods;
 mod multiplexed;
 #[cfg(feature = "orisun")]
 mod orisun;
@@ -14,6 +15,7 @@ mod skipped;
 mod streams;
 
 pub(crate) use bounds::RequestBounds;
+pub(crate) use boxed_methods::boxed_methods;
 
 use std::{sync::Arc, time::Duration};
 
@@ -57,9 +59,12 @@ impl Services {
         Self { gate: Arc::new(api.gate()) }
     }
 
-    async fn admit<T: Guarded>(&self, request: Request<T>) -> Result<Admitted<'_, Api, T>, ApiError> {
+    fn admit<T: Guarded>(
+        &self,
+        request: Request<T>,
+    ) -> impl Future<Output = Result<Admitted<'_, Api, T>, ApiError>> {
         let timeout = timeout(request.metadata());
-        self.gate.admit(request, timeout).await
+        self.gate.admit(request, timeout)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use tidemark_proto::peer;
 use tidemark_raft::{
@@ -10,7 +9,10 @@ use tidemark_raft::{
     peer::{PeerError, Stream},
 };
 
-use crate::{api::Api, write_path::accept};
+use crate::{
+    api::{Api, grpc::boxed_methods},
+    write_path::accept,
+};
 
 type Responses = Stream<Result<peer::ConsumeResponse, PeerError>>;
 type Consume = dyn Fn(Arc<Api>, Stream<peer::ConsumeRequest>) -> BoxFuture<'static, Responses> + Send + Sync;
@@ -37,52 +39,53 @@ impl NodePeerHandler {
     }
 }
 
-#[async_trait]
-impl PeerHandler for NodePeerHandler {
-    async fn forward(
-        &self,
-        requests: Stream<peer::ForwardRequest>,
-    ) -> Result<Stream<Result<peer::ForwardResponse, PeerError>>, PeerError> {
-        Ok(accept(self.api()?.write_path().clone(), requests))
-    }
+boxed_methods!(
+    impl PeerHandler for NodePeerHandler {
+        async fn forward(
+            &self,
+            requests: Stream<peer::ForwardRequest>,
+        ) -> Result<Stream<Result<peer::ForwardResponse, PeerError>>, PeerError> {
+            Ok(accept(self.api()?.write_path().clone(), requests))
+        }
 
-    async fn describe(&self) -> Result<peer::DescribeResponse, PeerError> {
-        Ok(self.api()?.describe().await)
-    }
+        async fn describe(&self) -> Result<peer::DescribeResponse, PeerError> {
+            Ok(self.api()?.describe().await)
+        }
 
-    async fn administer(
-        &self,
-        request: peer::AdministerRequest,
-    ) -> Result<peer::AdministerResponse, PeerError> {
-        Ok(self.api()?.administer_here(request).await)
-    }
+        async fn administer(
+            &self,
+            request: peer::AdministerRequest,
+        ) -> Result<peer::AdministerResponse, PeerError> {
+            Ok(self.api()?.administer_here(request).await)
+        }
 
-    async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
-        Ok(self.api()?.access().describe())
-    }
+        async fn describe_access(&self) -> Result<peer::DescribeAccessResponse, PeerError> {
+            Ok(self.api()?.access().describe())
+        }
 
-    async fn list_subscriptions(
-        &self,
-        request: peer::ListSubscriptionsRequest,
-    ) -> Result<peer::ListSubscriptionsResponse, PeerError> {
-        self.api()?.subscriptions_here(&request).await
-    }
+        async fn list_subscriptions(
+            &self,
+            request: peer::ListSubscriptionsRequest,
+        ) -> Result<peer::ListSubscriptionsResponse, PeerError> {
+            self.api()?.subscriptions_here(&request).await
+        }
 
-    async fn consume(&self, requests: Stream<peer::ConsumeRequest>) -> Result<Responses, PeerError> {
-        Ok((self.consume)(self.api()?, requests).await)
-    }
+        async fn consume(&self, requests: Stream<peer::ConsumeRequest>) -> Result<Responses, PeerError> {
+            Ok((self.consume)(self.api()?, requests).await)
+        }
 
-    async fn describe_groups(
-        &self,
-        request: peer::DescribeGroupsRequest,
-    ) -> Result<peer::DescribeGroupsResponse, PeerError> {
-        Ok(self.api()?.groups_here(&request).await)
-    }
+        async fn describe_groups(
+            &self,
+            request: peer::DescribeGroupsRequest,
+        ) -> Result<peer::DescribeGroupsResponse, PeerError> {
+            Ok(self.api()?.groups_here(&request).await)
+        }
 
-    async fn change_members(
-        &self,
-        request: peer::ChangeMembersRequest,
-    ) -> Result<peer::ChangeMembersResponse, PeerError> {
-        Ok(self.api()?.change_members_here(request).await)
+        async fn change_members(
+            &self,
+            request: peer::ChangeMembersRequest,
+        ) -> Result<peer::ChangeMembersResponse, PeerError> {
+            Ok(self.api()?.change_members_here(request).await)
+        }
     }
-}
+);

@@ -16,7 +16,7 @@ pub use readiness::Readiness;
 
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{
     Handle, Leadership,
@@ -49,10 +49,27 @@ enum Lane {
     Short,
 }
 
-/// What a read found in one view of the state, and what that view had.
-struct View<T> {
-    /// An error: the boundary is unknown in this view, or takes no requests.
-    found: Result<T, ApiError>,
+/// A search that keeps its result.
+trait Job: Send + Sync {
+    fn run(&self, snapshot: &dyn Snapshot, boundary: &Boundary) -> Result<(), Fault>;
+}
+
+struct TypedJob<F, T> {
+    search: F,
+    found: Mutex<Option<T>>,
+}
+
+impl<F: Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync, T: Send> Job for TypedJob<F, T> {
+    fn run(&self, snapshot: &dyn Snapshot, boundary: &Boundary) -> Result<(), Fault> {
+        *self.found.lock() = Some((self.search)(snapshot, boundary)?);
+        Ok(())
+    }
+}
+
+/// Whether a job has run in one view of the state, and what that view had.
+struct View {
+    /// The outer error: the boundary is unknown in this view, or takes no requests. The inner one: the awaited position was lost.
+    found: Result<Result<(), ApiError>, ApiError>,
     /// Without what describes the node.
     state: v1::ReadState,
 }
@@ -115,14 +132,14 @@ impl StateReader {
     }
 
     /// Runs `job` on a snapshot that is as fresh as `level` says, and on the boundary called `name` in it.
-    pub(crate) async fn read<T: Send + 'static>(
+    pub(crate) fn read<T: Send + 'static>(
         &self,
         name: &str,
         level: ReadLevel,
         deadline: Instant,
         job: impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static,
-    ) -> Result<(T, v1::ReadState), ApiError> {
-        self.read_on(Lane::OwnThread, name, level, deadline, job).await
+    ) -> impl Future<Output = Result<(T, v1::ReadState), ApiError>> {
+        self.read_on(Lane::OwnThread, name, level, deadline, job)
     }
 
     /// As [`read`](Self::read), for a job that keeps to the small budget that it gets. Such jobs run in batches.
@@ -147,6 +164,21 @@ impl StateReader {
         deadline: Instant,
         job: impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static,
     ) -> Result<(T, v1::ReadState), ApiError> {
+        let job = Arc::new(TypedJob { search: job, found: Mutex::new(None) });
+        let state = self.run(lane, name, level, deadline, job.clone()).await?;
+        let found = job.found.lock().take();
+        Ok((found.expect("the job has run"), state))
+    }
+
+    /// The part of a read that is compiled once for all jobs.
+    async fn run(
+        &self,
+        lane: Lane,
+        name: &str,
+        level: ReadLevel,
+        deadline: Instant,
+        job: Arc<dyn Job>,
+    ) -> Result<v1::ReadState, ApiError> {
         let (slow, began) = (&self.telemetry.slow_reads, Instant::now());
         let mut timed = TimedRead { slow, boundary: name, began, searched: None, result: "failed" };
         self.fresh_enough(level, deadline).await?;
@@ -155,35 +187,30 @@ impl StateReader {
         }
         timed.searched = Some(Instant::now());
         let suspect = self.first_suspect(name, level.awaited());
-        let job = Arc::new(move |snapshot: &dyn Snapshot, boundary: &Boundary| {
-            match suspect.map(|position| lost::refusal(snapshot, boundary, position)).transpose()?.flatten() {
-                Some(refusal) => Ok(Err(refusal)),
-                None => job(snapshot, boundary).map(Ok),
-            }
-        });
-        let mut view = self.view(lane, name, Arc::clone(&job)).await?;
+        let mut view = self.view(lane, name, suspect, Arc::clone(&job)).await?;
         if view.found.is_err() && level != ReadLevel::Local {
             // Unknown or not active here may be so only here, or only for a moment.
             Box::pin(self.refresh_catalog(deadline)).await?;
             Box::pin(self.provisioned(name, deadline)).await;
-            view = self.view(lane, name, job).await?;
+            view = self.view(lane, name, suspect, job).await?;
         }
         self.stats.read(level, began.elapsed());
         let state = self.read_state(&view);
-        let found = view.found??;
+        view.found??;
         timed.result = "read";
-        Ok((found, state))
+        Ok(state)
     }
 
-    async fn view<T: Send + 'static>(
+    async fn view(
         &self,
         lane: Lane,
         name: &str,
-        job: Arc<impl Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault> + Send + Sync + 'static>,
-    ) -> Result<View<T>, ApiError> {
+        suspect: Option<Position>,
+        job: Arc<dyn Job>,
+    ) -> Result<View, ApiError> {
         let applied_index = self.raft.progress().borrow().index();
         let name = name.to_owned();
-        let read = move |snapshot: &dyn Snapshot| read_view(snapshot, &name, &*job, applied_index);
+        let read = move |snapshot: &dyn Snapshot| read_view(snapshot, &name, suspect, &*job, applied_index);
         let failed = |fault| errors::fault(&fault);
         match lane {
             Lane::OwnThread => {
@@ -194,7 +221,7 @@ impl StateReader {
         }
     }
 
-    fn read_state<T>(&self, view: &View<T>) -> v1::ReadState {
+    fn read_state(&self, view: &View) -> v1::ReadState {
         let leads =
             matches!(*self.raft.leadership().borrow(), Leadership::Ready { .. } | Leadership::Preparing);
         let contact = self.raft.contacts().since_leader_contact();
@@ -221,18 +248,24 @@ impl StateReader {
     }
 }
 
-fn read_view<T>(
+fn read_view(
     snapshot: &dyn Snapshot,
     name: &str,
-    job: &dyn Fn(&dyn Snapshot, &Boundary) -> Result<T, Fault>,
+    suspect: Option<Position>,
+    job: &dyn Job,
     applied_index: u64,
-) -> Result<View<T>, Fault> {
+) -> Result<View, Fault> {
     let (clock_ms, last_event_id) = (read::clock_ms(snapshot)?, read::last_event_id(snapshot)?);
     let boundary = read::shared_boundary(snapshot, BoundaryHash::of(name))?;
     let boundary = boundary.as_deref().filter(|boundary| boundary.definition.name == name);
     let head = boundary.map(|boundary| Position::new(boundary.clock_bucket(clock_ms), last_event_id));
     let found = match boundary {
-        Some(boundary) if boundary.state == BoundaryState::Active => Ok(job(snapshot, boundary)?),
+        Some(boundary) if boundary.state == BoundaryState::Active => {
+            match suspect.map(|position| lost::refusal(snapshot, boundary, position)).transpose()?.flatten() {
+                Some(refusal) => Ok(Err(refusal)),
+                None => Ok(Ok(job.run(snapshot, boundary)?)),
+            }
+        }
         Some(boundary) => Err(errors::unavailable(boundary)),
         None => Err(ApiError::BoundaryUnknown { boundary: name.to_owned() }),
     };

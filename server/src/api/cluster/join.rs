@@ -12,7 +12,10 @@ use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
-use crate::api::{Api, grpc};
+use crate::api::{
+    Api,
+    grpc::{self, boxed_methods},
+};
 
 /// The service. It holds the API weakly: a connection must not keep the database of a stopped node open.
 #[derive(Clone)]
@@ -39,28 +42,29 @@ impl Admissions {
     }
 }
 
-#[tonic::async_trait]
-impl Admission for Admissions {
-    async fn join(
-        &self,
-        request: Request<peer::JoinRequest>,
-    ) -> Result<Response<peer::JoinResponse>, Status> {
-        let api = self.api.upgrade().ok_or(ApiError::Stopping)?;
-        let deadline = grpc::deadline(&api, request.metadata());
-        if self.is_for_clients {
-            api.access.admit_joining(deadline).await?;
+boxed_methods!(
+    impl Admission for Admissions {
+        async fn join(
+            &self,
+            request: Request<peer::JoinRequest>,
+        ) -> Result<Response<peer::JoinResponse>, Status> {
+            let api = self.api.upgrade().ok_or(ApiError::Stopping)?;
+            let deadline = grpc::deadline(&api, request.metadata());
+            if self.is_for_clients {
+                api.access.admit_joining(deadline).await?;
+            }
+            if founding::differ(&request.get_ref().origin, &self.probed.origin) {
+                let why = "this is another cluster: check `initial_members` and `id_token`".to_owned();
+                return Err(ApiError::MembersUnchanged { why }.into());
+            }
+            Ok(Response::new(api.join(request.into_inner(), deadline).await?))
         }
-        if founding::differ(&request.get_ref().origin, &self.probed.origin) {
-            let why = "this is another cluster: check `initial_members` and `id_token`".to_owned();
-            return Err(ApiError::MembersUnchanged { why }.into());
-        }
-        Ok(Response::new(api.join(request.into_inner(), deadline).await?))
-    }
 
-    async fn probe(&self, _: Request<peer::ProbeRequest>) -> Result<Response<peer::ProbeResponse>, Status> {
-        Ok(Response::new(self.probed.clone()))
+        async fn probe(&self, _request: Request<peer::ProbeRequest>) -> Result<Response<peer::ProbeResponse>, Status> {
+            Ok(Response::new(self.probed.clone()))
+        }
     }
-}
+);
 
 impl Api {
     /// Takes a node into the cluster, or tells one that has joined before whether it is still a member.

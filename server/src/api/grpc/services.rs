@@ -1,6 +1,6 @@
 //! Which function of the API serves which RPC.
 
-use futures::{future::BoxFuture, stream::BoxStream};
+use futures::stream::BoxStream;
 use tidemark_proto::{
     ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY, TRACEPARENT_KEY, TRACESTATE_KEY,
     peer::administer_request::Call,
@@ -14,15 +14,13 @@ use tidemark_proto::{
 };
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Services, number_in};
+use super::{Services, boxed_methods, number_in};
 use crate::access::{Admitted, Guarded};
 
 /// Largest `payload` of a ping, in bytes.
 const PING_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) type Answers<T> = BoxStream<'static, Result<T, Status>>;
-
-type Unary<'a, T> = BoxFuture<'a, Result<Response<T>, Status>>;
 
 /// Implements a service. Its unary calls are admitted here, and see the names in the first brackets; the items after them stand
 /// as they are. A function after the type of a request may first complete it from the metadata.
@@ -32,25 +30,17 @@ macro_rules! service {
         { $($method:ident($in:ident $(, $prepare:ident)?) -> $out:ident = $call:expr;)* }
         $($item:tt)*
     ) => {
-        #[tonic::async_trait]
-        impl $service for Services {
-            // Not an `async fn`: under the lifetime bounds of `async_trait`, the compiler would prove anew for each method that all
-            // of `Api` is `Send`. The inner function has no bounds, so the proof is cached.
-            $(fn $method<'s: 'f, 'f>(&'s self, request: Request<v1::$in>) -> Unary<'f, v1::$out> where Self: 'f {
-                fn serve(services: &Services, request: Request<v1::$in>) -> Unary<'_, v1::$out> {
-                    $(let request = $prepare(request);)?
-                    Box::pin(async move {
-                        let Admitted { api: $api, request: $request, pass: $pass, deadline: $deadline, .. } =
-                            services.admit(request).await?;
-                        let need = $request.need().into_owned();
-                        Ok(Response::new($pass.attend(need, $call).await?))
-                    })
-                }
-                serve(self, request)
-            })*
-
+        boxed_methods!(impl $service for Services {
             $($item)*
-        }
+
+            $(async fn $method(&self, request: Request<v1::$in>) -> Result<Response<v1::$out>, Status> {
+                $(let request = $prepare(request);)?
+                let Admitted { api: $api, request: $request, pass: $pass, deadline: $deadline, .. } =
+                    self.admit(request).await?;
+                let need = $request.need().into_owned();
+                Ok(Response::new($pass.attend(need, $call).await?))
+            })*
+        });
     };
 }
 
@@ -89,7 +79,7 @@ service! {
     async fn save_events_stream(
         &self,
         request: Request<Streaming<v1::SaveEventsStreamRequest>>,
-    ) -> Result<Response<Self::SaveEventsStreamStream>, Status> {
+    ) -> Result<Response<Answers<v1::SaveEventsStreamResponse>>, Status> {
         let refusals = request.extensions().get().cloned().unwrap_or_default();
         Ok(Response::new(self.admit(request).await?.answers(refusals)))
     }
@@ -97,7 +87,7 @@ service! {
     async fn read_events(
         &self,
         request: Request<v1::ReadEventsRequest>,
-    ) -> Result<Response<Self::ReadEventsStream>, Status> {
+    ) -> Result<Response<Answers<v1::ReadEventsResponse>>, Status> {
         Ok(Response::new(self.admit(request).await?.events()?))
     }
 
@@ -118,17 +108,18 @@ service! {
     }
 }
 
-#[tonic::async_trait]
-impl Reads for Services {
-    type GetEventsStreamStream = Answers<v1::GetEventsStreamResponse>;
+boxed_methods!(
+    impl Reads for Services {
+        type GetEventsStreamStream = Answers<v1::GetEventsStreamResponse>;
 
-    async fn get_events_stream(
-        &self,
-        request: Request<Streaming<v1::GetEventsStreamRequest>>,
-    ) -> Result<Response<Self::GetEventsStreamStream>, Status> {
-        Ok(Response::new(self.admit(request).await?.answers()))
+        async fn get_events_stream(
+            &self,
+            request: Request<Streaming<v1::GetEventsStreamRequest>>,
+        ) -> Result<Response<Answers<v1::GetEventsStreamResponse>>, Status> {
+            Ok(Response::new(self.admit(request).await?.answers()))
+        }
     }
-}
+);
 
 service! {
     Boundaries [api, request, pass, deadline] {
@@ -191,7 +182,7 @@ service! {
     async fn catch_up_subscribe_to_events(
         &self,
         request: Request<v1::CatchUpSubscribeToEventsRequest>,
-    ) -> Result<Response<Self::CatchUpSubscribeToEventsStream>, Status> {
+    ) -> Result<Response<Answers<v1::CatchUpSubscribeToEventsResponse>>, Status> {
         let meant = number_in(request.metadata(), INCARNATION_KEY)?;
         let previous_epoch = number_in(request.metadata(), PREVIOUS_EPOCH_KEY)?.unwrap_or(0);
         Ok(self.admit(request).await?.subscription(meant, previous_epoch).await?)
@@ -239,7 +230,7 @@ service! {
     async fn consume(
         &self,
         request: Request<Streaming<v1::ConsumeRequest>>,
-    ) -> Result<Response<Self::ConsumeStream>, Status> {
+    ) -> Result<Response<Answers<v1::ConsumeResponse>>, Status> {
         Ok(Response::new(self.admit(request).await?.deliveries()))
     }
 }
@@ -256,7 +247,7 @@ service! {
     async fn take_backup(
         &self,
         request: Request<v1::TakeBackupRequest>,
-    ) -> Result<Response<Self::TakeBackupStream>, Status> {
+    ) -> Result<Response<Answers<v1::TakeBackupResponse>>, Status> {
         Ok(Response::new(self.admit(request).await?.backup().await?))
     }
 }
