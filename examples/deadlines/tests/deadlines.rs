@@ -1,44 +1,16 @@
 //! Real flights on three nodes in this process, one of which stops while the deadlines run.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::Path,
-    time::Duration,
-};
+#[path = "../../test_cluster.rs"]
+mod test_cluster;
 
-use tidemark_client::{Client, Options};
+use std::{collections::BTreeSet, path::Path, time::Duration};
+
 use tidemark_example_deadlines::{ANSWERS, Plan, SCHEDULED, audit, open, read_log, replay, wait};
-use tidemark_node::{
-    config::{Address, Config, Engine},
-    node::Node,
-};
-
-fn own_host() -> String {
-    let process = std::process::id();
-    format!("127.{}.{}.251", 1 + (process >> 8) % 250, process % 256)
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exactly_the_flights_without_departure_are_overdue_when_a_node_stops_meanwhile() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let host = own_host();
-    let address = |base: u16, id: u64| Address::new(&host, base + u16::try_from(id).expect("few nodes"));
-    let members: BTreeMap<u64, Address> = (1..=3).map(|id| (id, address(7_500, id))).collect();
-    let mut nodes = Vec::new();
-    for id in 1..=3 {
-        let mut config = Config {
-            data_dir: dir.path().join(format!("node-{id}")),
-            engine: Engine::Sqlite,
-            listen: address(7_400, id),
-            ..Config::default()
-        };
-        config.cluster.node_id = Some(id);
-        config.cluster.initial_members = members.clone();
-        nodes.push(Node::start(config).await.expect("the node starts"));
-    }
-    let addresses: Vec<String> = (1..=3).map(|id| address(7_400, id).to_string()).collect();
-    let options = Options { request_timeout: Duration::from_secs(60), ..Options::new(addresses) };
-    let client = Client::connect(options).await.expect("a node answers");
+    let (mut nodes, client) = test_cluster::start(dir.path()).await;
     // Far longer than it takes to replay so few events.
     let plan = Plan { boundary: "flights".to_owned(), window: Duration::from_secs(20) };
     let flights = Path::new(env!("CARGO_MANIFEST_DIR")).join("../flights/flights.ndjson.gz");

@@ -1,13 +1,20 @@
-//! More tests of real nodes, for `make test-rust`: slow ones, operations, relays to NATS, and compatibility with earlier releases.
+//! More tests of real nodes, for `make test-rust`: those that are slow, or need other programs or privileges.
 
 mod alerts;
 mod backup;
 mod blocked_log;
 mod conditional_appends;
+#[cfg(feature = "console")]
+mod console;
 mod earlier_programs;
 mod embedded;
+mod faults;
 mod fire_if;
 mod health;
+#[allow(dead_code)] // Each test binary uses a part of it.
+#[path = "../support/http.rs"]
+mod http;
+mod http_api;
 mod interfaces;
 mod leases;
 mod maintenance;
@@ -21,6 +28,7 @@ mod rejoin;
 mod relays;
 mod releases;
 mod scheduled_backups;
+mod security;
 #[path = "../support/skip.rs"]
 mod skip;
 #[allow(dead_code)] // Each test binary uses a part of it.

@@ -123,7 +123,7 @@ async fn a_jwt_has_the_roles_of_its_claims_and_the_user_of_its_subject() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_algorithm_verifies_what_another_library_has_signed() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/security/jwts.json");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/extended/security/jwts.json");
     let issued: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
     let secured = start(file.to_owned()).await;
     let parts = |algorithm: &str| issued["jwts"][algorithm].as_str().unwrap().split('.').collect::<Vec<_>>();

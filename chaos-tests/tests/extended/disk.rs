@@ -1,8 +1,5 @@
 //! Tests the disk that loses power through a real mount.
 
-#[path = "../../node/tests/support/skip.rs"]
-mod skip;
-
 use std::{
     fs::{self, File, OpenOptions},
     io::{ErrorKind, Write},
@@ -17,7 +14,7 @@ fn mounted(seed: u64, on: &Path) -> Option<MountedDisk> {
     if MountedDisk::is_possible() {
         return Some(MountedDisk::mount(Disk::new(seed), on).expect("it can be mounted"));
     }
-    skip::skip("this user cannot open /dev/fuse");
+    crate::skip::skip("this user cannot open /dev/fuse");
     None
 }
 

@@ -67,7 +67,8 @@ impl Operator {
     }
 
     fn block(containing: &str) -> &'static str {
-        let mut blocks = include_str!("../../../docs/operations/security.md").split("```").skip(1).step_by(2);
+        let mut blocks =
+            include_str!("../../../../docs/operations/security.md").split("```").skip(1).step_by(2);
         blocks.find(|block| block.contains(containing)).expect("the page has it").trim_start_matches("toml")
     }
 

@@ -9,7 +9,7 @@ use tidemark_proto::{
 };
 use tokio::net::TcpStream;
 
-use crate::{PATIENCE, any_engine, client, create, engines, equal_disks::bulky, processes_with, until};
+use super::{PATIENCE, any_engine, client, create, engines, equal_disks::bulky, processes_with, until};
 
 #[tokio::test]
 async fn connections_to_every_listener_leave_descriptors_for_log_and_database() {

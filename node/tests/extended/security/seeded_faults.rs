@@ -37,7 +37,11 @@ fn each_seeded_fault_fails_a_test() {
         for (fault, test, evidence) in faults {
             scope.spawn(move || {
                 let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-                let output = command.args(["--exact", test]).env("SEEDED_FAULT", fault).output().unwrap();
+                let output = command
+                    .args(["--exact", &format!("security::{test}")])
+                    .env("SEEDED_FAULT", fault)
+                    .output()
+                    .unwrap();
                 let printed = String::from_utf8_lossy(&output.stdout);
                 assert!(!output.status.success() && printed.contains(evidence), "{fault}: {printed}");
             });

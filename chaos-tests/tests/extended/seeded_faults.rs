@@ -2,7 +2,6 @@
 //!
 //! Faults that need a context about delayed or expiring events, or their removal, are covered by the `seeded_faults`
 //! tests of `state-machine`.
-#![cfg(feature = "seeded-faults")]
 
 use tidemark_chaos_tests::simulation::{
     self, Failure, Run,

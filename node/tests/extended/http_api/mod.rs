@@ -6,22 +6,16 @@
 )]
 
 mod dependents;
-#[allow(dead_code)] // Each test binary uses a part of it.
-#[path = "../support/http.rs"]
-mod http;
 mod languages;
 mod lists;
 mod port;
 mod protocols;
-#[path = "../support/skip.rs"]
-mod skip;
-#[allow(dead_code)]
-#[path = "../support/mod.rs"]
-mod support;
 
 use http::{Api, JSON, send};
 use serde_json::{Value, json};
 use support::{Cluster, PATIENCE, wait_until};
+
+use crate::{http, support};
 
 async fn create(api: &Api, name: &str) {
     api.tell("Boundaries/CreateBoundary", json!({"definition": {"name": name}})).await;

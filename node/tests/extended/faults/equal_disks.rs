@@ -8,7 +8,7 @@ use tidemark_client::{Client, Discovery, Error, EventToSave, SaveRequest};
 use tidemark_node::cli::processes::Cluster;
 use tidemark_proto::v1;
 
-use crate::{
+use super::{
     PATIENCE, client, create, engines, fill, has_own_mounts, ids, mount_disks, order, processes_with, until,
 };
 
@@ -65,7 +65,7 @@ async fn save_until_full(cluster: &mut Cluster, all: &Client) -> Result<usize, S
 
 #[tokio::test]
 async fn saves_are_refused_in_time_and_everything_else_goes_on() {
-    if !has_own_mounts("equal_disks::saves_are_refused_in_time_and_everything_else_goes_on") {
+    if !has_own_mounts() {
         return;
     }
     for engine in engines() {
@@ -105,8 +105,7 @@ async fn saves_are_refused_in_time_and_everything_else_goes_on() {
 
 #[tokio::test]
 async fn a_node_starts_from_its_reserve_when_another_program_has_filled_the_disk() {
-    if !has_own_mounts("equal_disks::a_node_starts_from_its_reserve_when_another_program_has_filled_the_disk")
-    {
+    if !has_own_mounts() {
         return;
     }
     for engine in engines() {
@@ -133,10 +132,10 @@ async fn a_node_starts_from_its_reserve_when_another_program_has_filled_the_disk
 #[cfg(feature = "seeded-faults")]
 #[tokio::test]
 async fn seeded_fault_no_disk_reserve_is_caught() {
-    if has_own_mounts("equal_disks::seeded_fault_no_disk_reserve_is_caught") {
+    if has_own_mounts() {
         let directory = TempDir::new().expect("a temporary directory");
         let (mut cluster, all) =
-            start(directory.path(), crate::any_engine(), &[("fault", "no-disk-reserve")]).await;
+            start(directory.path(), super::any_engine(), &[("fault", "no-disk-reserve")]).await;
         let log = save_until_full(&mut cluster, &all).await.expect_err("a node ends");
         assert!(log.contains("no space left"), "{log}");
     }

@@ -11,7 +11,7 @@ use tidemark_node::{
 use tidemark_proto::v1::{self, change_members_request::Change};
 use tokio::net::TcpStream;
 
-use crate::has_own_namespaces;
+use super::has_own_namespaces;
 
 /// A network of this test alone, in which db1 has an address in the members' network and one in another.
 const MACHINE: &str = r#"
@@ -26,8 +26,7 @@ const MACHINE: &str = r#"
 
 #[tokio::test]
 async fn a_name_that_means_loopback_here_is_served_where_the_others_reach_it() {
-    let name = "host_names::a_name_that_means_loopback_here_is_served_where_the_others_reach_it";
-    if !has_own_namespaces(name, &["--mount", "--net"]) {
+    if !has_own_namespaces(&["--mount", "--net"]) {
         return;
     }
     let directory = TempDir::new().expect("a temporary directory");

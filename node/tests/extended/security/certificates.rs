@@ -127,7 +127,7 @@ async fn the_rotation_of_the_manual_works_and_a_foreign_certificate_is_not_taken
     };
     shell.ok("cp -r certificates behind").await;
     connects().await;
-    let steps = include_str!("../../../docs/operations/certificates.md")
+    let steps = include_str!("../../../../docs/operations/certificates.md")
         .lines()
         .filter(|line| line.starts_with("tidemark cert r"));
     for (earlier, step) in steps.enumerate() {

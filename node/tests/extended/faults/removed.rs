@@ -13,7 +13,7 @@ use tidemark_raft::{
     peer::{Lane, PeerAddress, PeerError, Transport},
 };
 
-use crate::{PATIENCE, any_engine, client, create, end_of, order, processes, processes_with};
+use super::{PATIENCE, any_engine, client, create, end_of, order, processes, processes_with};
 
 async fn ends_as_removed(cluster: &mut Cluster, id: u64) {
     let (code, log) = end_of(cluster, id).await;

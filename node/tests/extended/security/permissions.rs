@@ -280,7 +280,7 @@ async fn exactly_those_pass_whom_the_table_names() {
     let secured = Secured::start(1, |_| {}).await;
     let (callers, channel, mut wrong) = (callers(&secured).await, secured.channel(0), Vec::new());
     for mode in [AccessMode::Open, AccessMode::Reported, AccessMode::Enforced] {
-        if crate::seeded_faults::wanted().is_some() && mode != AccessMode::Enforced {
+        if super::seeded_faults::wanted().is_some() && mode != AccessMode::Enforced {
             continue;
         }
         secured.admin.set_access(mode, AuditLevel::Unspecified).await.unwrap();

@@ -17,10 +17,10 @@ impl Nginx {
     pub async fn before(shop: &Shop) -> Option<Self> {
         let shell = Shell::new();
         if !shell.run("nginx -v").await.0 {
-            skip::skip("no nginx; scripts/system-packages.sh browser installs it");
+            crate::skip::skip("no nginx; scripts/system-packages.sh browser installs it");
             return None;
         }
-        let manual = include_str!("../../../docs/operations/reverse-proxy.md");
+        let manual = include_str!("../../../../docs/operations/reverse-proxy.md");
         let server = manual
             .split("```")
             .nth(1)

@@ -1,5 +1,4 @@
 //! The stream check detects a relay that resumes at the wrong position.
-#![cfg(feature = "seeded-faults")]
 
 use std::{path::PathBuf, time::Duration};
 

@@ -8,8 +8,6 @@ mod equal_disks;
 mod host_names;
 mod removed;
 mod scrub;
-#[path = "../support/skip.rs"]
-mod skip;
 
 use std::{
     collections::BTreeMap,
@@ -28,6 +26,8 @@ use tidemark_client::{Client, Discovery, EventToSave, Options, SaveRequest};
 use tidemark_node::cli::processes::{Cluster, ClusterOptions};
 use tidemark_proto::v1::{self, read_consistency::Level};
 use tokio::time::Instant;
+
+use crate::skip;
 
 /// Everything must be done by then; the tests end when it is.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -248,12 +248,12 @@ async fn a_flipped_bit_of_a_log_is_refused_with_its_place_and_the_others_go_on()
 /// Set where a test may mount file systems.
 const OWN_MOUNTS: &str = "TEST_HAS_OWN_MOUNTS";
 
-/// Runs the test `name` of this program again where it may mount file systems without being root. `true`: this is there.
-fn has_own_mounts(name: &str) -> bool {
-    has_own_namespaces(name, &["--mount"])
+/// Runs the current test again where it may mount file systems without being root. `true`: this is there.
+fn has_own_mounts() -> bool {
+    has_own_namespaces(&["--mount"])
 }
 
-fn has_own_namespaces(name: &str, namespaces: &[&str]) -> bool {
+fn has_own_namespaces(namespaces: &[&str]) -> bool {
     if std::env::var_os(OWN_MOUNTS).is_some() {
         return true;
     }
@@ -266,6 +266,8 @@ fn has_own_namespaces(name: &str, namespaces: &[&str]) -> bool {
         skip::skip("this machine does not let this user create namespaces");
         return false;
     }
+    let thread = std::thread::current();
+    let name = thread.name().expect("a test's thread has its name");
     let this = std::env::current_exe().expect("this program has a path");
     let mut again = apart(&this);
     let output =
@@ -349,7 +351,7 @@ impl Load {
 
 #[test]
 fn a_full_disk_stops_one_node_which_catches_up_when_there_is_space() {
-    if !has_own_mounts("a_full_disk_stops_one_node_which_catches_up_when_there_is_space") {
+    if !has_own_mounts() {
         return;
     }
     let runtime = tokio::runtime::Runtime::new().expect("threads start");

@@ -13,9 +13,6 @@ mod recipes;
 mod revocation;
 mod secrets;
 mod seeded_faults;
-#[allow(dead_code)] // Each test binary uses a part of it.
-#[path = "../support/mod.rs"]
-mod support;
 mod tls;
 
 use std::path::PathBuf;
@@ -25,6 +22,8 @@ use tidemark_client::{ApiError, Client, Credentials, Discovery, Error, EventToSa
 use tidemark_node::config::Config;
 use tidemark_proto::v1::{AccessMode, AuditLevel, Grant, IssueTokenRequest, IssueTokenResponse, Right, User};
 use tonic::{Request, transport::Channel};
+
+use crate::support;
 
 const PASSWORD: &str = "correct horse battery";
 

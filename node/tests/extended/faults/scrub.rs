@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tidemark_client::Discovery;
 use tidemark_node::cli::processes::{Cluster, ClusterOptions};
 
-use crate::{PATIENCE, client, create, engines, files_below, ids, order, text_of, until};
+use super::{PATIENCE, client, create, engines, files_below, ids, order, text_of, until};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidemark");
 const STEPS: [&str; 4] =
