@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 # The optimised binary with both engines on a small Debian.
 #
-#   docker build -t tidemark .
+#   docker build -t tidemark --build-arg SOURCE_COMMIT=$(git rev-parse --short HEAD) .
 #   docker run -v tidemark:/var/lib/tidemark -p 7400:7400 \
 #       -e TIDEMARK_LISTEN=0.0.0.0:7400 -e TIDEMARK_INSECURE=true tidemark
 #
@@ -20,6 +20,8 @@ COPY scripts scripts
 COPY storage/rocksdb-lib storage/rocksdb-lib
 RUN scripts/system-packages.sh rocksdb && scripts/setup/rocksdb-lib.sh
 COPY . .
+# For `tidemark --version`: the context has no .git.
+ARG SOURCE_COMMIT
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
     scripts/with-rocksdb.sh cargo build --locked --profile dist -p tidemark-node --features full \

@@ -12,7 +12,6 @@ use tidemark_server::node;
 
 use crate::{
     arguments::time::moment,
-    cluster::hex,
     exit::CliError,
     output::{Form, Output, Tone, counted, grouped, waiting},
 };
@@ -66,7 +65,7 @@ fn describe(examined: &Examination, output: &Output) -> Result<(), CliError> {
 }
 
 fn identity_text(identity: &Identity) -> String {
-    format!("node {} of cluster {}", identity.node_id, hex(&identity.cluster_id))
+    format!("node {} of cluster {}", identity.node_id, hex::encode(identity.cluster_id))
 }
 
 fn log_text(log: &Log) -> String {
@@ -94,15 +93,15 @@ fn database_text(database: &Database) -> String {
         grouped(database.last_event_id),
         moment(database.clock_ms),
         counted(database.digest.rows, "row"),
-        hex(&database.digest.hash),
+        hex::encode(database.digest.hash),
     )
 }
 
 fn as_json(examined: &Examination) -> Value {
     let identity = examined.identity.as_ref().ok().map(|identity| {
         json!({
-            "node_id": identity.node_id, "cluster_id": hex(&identity.cluster_id),
-            "store_id": hex(&identity.store_id),
+            "node_id": identity.node_id, "cluster_id": hex::encode(identity.cluster_id),
+            "store_id": hex::encode(identity.store_id),
         })
     });
     let log = examined.log.as_ref().ok().map(|log| {
@@ -115,7 +114,7 @@ fn as_json(examined: &Examination) -> Value {
         json!({
             "dir": database.dir.display().to_string(), "engine": database.engine,
             "applied_index": database.applied_index, "last_event_id": database.last_event_id,
-            "clock_ms": database.clock_ms, "rows": database.digest.rows, "digest": hex(&database.digest.hash),
+            "clock_ms": database.clock_ms, "rows": database.digest.rows, "digest": hex::encode(database.digest.hash),
         })
     });
     let problems: Vec<String> = examined.problems().iter().map(ToString::to_string).collect();

@@ -57,7 +57,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use self::{
     access::Connection,
-    arguments::{command_line, invocation::Invocation, overview},
+    arguments::{command_line, invocation::Invocation, overview, version},
     exit::{CliError, EXIT_CODES},
     output::{Form, Output},
 };
@@ -262,8 +262,14 @@ enum Command {
 
 /// Parses the command line, runs the command, and gives the exit code.
 pub fn main() -> ExitCode {
+    main_with_commit("unknown")
+}
+
+/// As [`main`], with the commit that `--version` names.
+pub fn main_with_commit(commit: &str) -> ExitCode {
+    let root = root().version(version::describe(commit));
     // Usage errors end here with exit code 2.
-    let (cli, invocation) = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+    let (cli, invocation) = parse(root, std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
     invocation.warnings().iter().for_each(output::warn);
     let output = Output::new(if cli.json { Form::Json } else { Form::Human });
     match run(cli.command, &invocation, output) {
@@ -278,8 +284,7 @@ fn root() -> clap::Command {
     overview::by_topic(root)
 }
 
-fn parse(words: Vec<OsString>) -> Result<(Cli, Invocation), clap::Error> {
-    let mut root = root();
+fn parse(mut root: clap::Command, words: Vec<OsString>) -> Result<(Cli, Invocation), clap::Error> {
     let words = command_line::with_declared_boundary(&root, words);
     let matches =
         root.try_get_matches_from_mut(&words).map_err(|error| command_line::suggest(&root, &words, error))?;
@@ -411,7 +416,7 @@ mod tests {
 
     fn parsed(line: &str) -> Result<String, String> {
         let words = std::iter::once("tidemark").chain(line.split(' ')).map(OsString::from).collect();
-        parse(words).map(|(cli, _)| format!("{cli:?}")).map_err(|error| error.to_string())
+        parse(root(), words).map(|(cli, _)| format!("{cli:?}")).map_err(|error| error.to_string())
     }
 
     #[test]

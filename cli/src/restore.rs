@@ -9,7 +9,6 @@ use tidemark_server::{config::Config, node};
 
 use crate::{
     Connection, archive, backup,
-    cluster::hex,
     exit::CliError,
     output::{Form, Output, counted, note, progress},
     server::KeyFlags,
@@ -94,7 +93,7 @@ pub fn report(
         Form::Json => {
             json["data_dir"] = dir.to_string().into();
             json["node_id"] = identity.node_id.into();
-            json["cluster_id"] = hex(&identity.cluster_id).into();
+            json["cluster_id"] = hex::encode(identity.cluster_id).into();
             json["events"] = events.into();
             json["last_event_id"] = restored.last_event_id.into();
             output.json(&json)
@@ -104,7 +103,7 @@ pub fn report(
                 "restored {} to {dir}, for node {} of the new cluster {}",
                 counted(events, "event"),
                 identity.node_id,
-                hex(&identity.cluster_id)
+                hex::encode(identity.cluster_id)
             ))?;
             output.line(format!(
                 "what was appended after event id {last_event_id} is lost: requests with such positions get HISTORY_LOST"

@@ -6,6 +6,19 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// `git archive` replaces this by the commit (`.gitattributes`).
+const ARCHIVED_COMMIT: &str = "$Format:%h$";
+
+/// With a build script instead of this macro, each commit would also recompile the library and all that depends on it.
+const CHECKED_OUT_COMMIT: &str =
+    git_version::git_version!(args = ["--always", "--exclude=*", "--dirty=-modified"], fallback = "unknown");
+
 fn main() -> ExitCode {
-    tidemark_node::cli::main()
+    let commit = match option_env!("SOURCE_COMMIT") {
+        Some(given) if !given.is_empty() => given,
+        _ if ARCHIVED_COMMIT.starts_with('$') => CHECKED_OUT_COMMIT,
+        // An archive may be unpacked inside another repository.
+        _ => ARCHIVED_COMMIT,
+    };
+    tidemark_node::cli::main_with_commit(commit)
 }

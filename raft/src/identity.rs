@@ -210,7 +210,7 @@ impl Identity {
     }
 
     fn describe(&self) -> String {
-        format!("node {} of cluster {}", self.node_id, hex(&self.cluster_id))
+        format!("node {} of cluster {}", self.node_id, hex::encode(self.cluster_id))
     }
 }
 
@@ -259,11 +259,11 @@ impl Content {
         let Identity { cluster_id, node_id, store_id } = &self.identity;
         let mut lines = format!(
             "format {FORMAT}\ncluster_id {}\nnode_id {node_id}\nstore_id {}\n",
-            hex(cluster_id),
-            hex(store_id)
+            hex::encode(cluster_id),
+            hex::encode(store_id)
         );
         if let Some(state) = &self.restored_from {
-            lines += &format!("restored_from {}\n", hex(state));
+            lines += &format!("restored_from {}\n", hex::encode(state));
         }
         format!("{lines}crc32c {:08x}\n", crc32c::crc32c(lines.as_bytes()))
     }
@@ -340,15 +340,11 @@ impl Unfinished {
 
 /// The content of the files `joining` and `origin`.
 fn id_line(id: &[u8; 16]) -> Vec<u8> {
-    format!("{}\n", hex(id)).into_bytes()
+    format!("{}\n", hex::encode(id)).into_bytes()
 }
 
 fn id_in(line: &[u8]) -> Option<[u8; 16]> {
     unhex(std::str::from_utf8(line).ok()?.strip_suffix('\n')?)
-}
-
-fn hex(id: &[u8; 16]) -> String {
-    format!("{:032x}", u128::from_be_bytes(*id))
 }
 
 fn unhex(text: &str) -> Option<[u8; 16]> {

@@ -29,8 +29,7 @@ pub struct StateDigest {
 
 impl fmt::Display for StateDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.hash.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
-        write!(f, " over {} rows", self.rows)
+        write!(f, "{} over {} rows", hex::encode(self.hash), self.rows)
     }
 }
 

@@ -50,7 +50,7 @@ pub enum Fault {
         found: u32,
     },
     /// A row of the database does not have the form that its table prescribes.
-    #[error("a row of table {table} is corrupt, its key is {}", Hex(.key))]
+    #[error("a row of table {table} is corrupt, its key is {}", hex::encode(.key))]
     CorruptRow {
         /// The table's name.
         table: &'static str,
@@ -119,12 +119,4 @@ pub enum Malformed {
     /// A step of an erasure is not as a node writes it.
     #[error("a step of an erasure is not well formed")]
     Erasure,
-}
-
-struct Hex<'a>(&'a [u8]);
-
-impl std::fmt::Display for Hex<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
 }

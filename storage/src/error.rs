@@ -109,7 +109,7 @@ struct HexKey<'a>(&'a [u8]);
 impl std::fmt::Display for HexKey<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let shown = &self.0[..self.0.len().min(40)];
-        shown.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        f.write_str(&hex::encode(shown))?;
         if shown.len() < self.0.len() { write!(f, "… ({} bytes)", self.0.len()) } else { Ok(()) }
     }
 }

@@ -9,7 +9,6 @@ use tidemark_server::node;
 use super::{NEEDS_YES, NodeArgs, status::now_ms};
 use crate::{
     arguments::time::moment,
-    cluster::hex,
     exit::CliError,
     output::{Form, Output, duration_ms, note, warn},
 };
@@ -85,7 +84,7 @@ fn check_timeline(tip: &Tip, founders: [u8; 16], named: Option<u64>) -> Result<(
         None if newest.promotion.is_some_and(|promotion| promotion.founders == founders[..]) => {
             "began with the promotion of this site"
         }
-        None if newest.cluster_identity.starts_with(&hex(&founders)) => {
+        None if newest.cluster_identity.starts_with(&hex::encode(founders)) => {
             "belongs to a cluster with this configuration, which should be that of the standbys"
         }
         None if tip.base().is_none() => "has just begun, and has no base yet",

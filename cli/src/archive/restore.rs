@@ -18,7 +18,6 @@ use super::interruptible;
 use crate::{
     arguments::{position::PositionText, time::moment, time_span::parse_bound},
     backup::{PartFile, directory_of},
-    cluster::hex,
     erasure,
     exit::CliError,
     output::{Form, Output, counted, note, waiting, warn},
@@ -112,7 +111,7 @@ pub async fn run(args: PointArgs, config: &Config, output: Output) -> Result<(),
     print_notes(&point);
     let time = moment(point.progress.clock_ms);
     let json = json!({
-        "point": point.token, "time": time, "events": point.events, "digest": hex(&point.digest.hash),
+        "point": point.token, "time": time, "events": point.events, "digest": hex::encode(point.digest.hash),
         "credentials": point.has_credentials, "replayed_erasures": point.replayed_erasures, "undone_erasures": point.undone_erasures,
     });
     if output.form() == Form::Human {

@@ -146,7 +146,7 @@ mod tests {
             ("restore f --url a:1 --data-dir d --boundary b", "--data-dir"),
         ] {
             let words = std::iter::once("tidemark").chain(line.split(' ')).map(Into::into).collect();
-            let warnings = crate::parse(words).unwrap().1.warnings();
+            let warnings = crate::parse(crate::root(), words).unwrap().1.warnings();
             let named: Vec<_> = warnings.iter().map(|warning| warning.split(' ').next().unwrap()).collect();
             assert_eq!(named.join(" "), ignored, "{line}");
         }

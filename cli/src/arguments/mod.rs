@@ -9,3 +9,4 @@ pub mod query;
 pub mod rewind;
 pub mod time;
 pub mod time_span;
+pub mod version;

@@ -9,7 +9,6 @@ use tidemark_storage::{BoundaryHash, Overlay, tables};
 
 use crate::{
     arguments::time::moment,
-    cluster::hex,
     exit::CliError,
     output::{Output, Table, grouped},
 };
@@ -97,11 +96,11 @@ impl Contents {
         });
         let header = &self.header;
         json!({
-            "cluster_id": hex(&header.cluster_id), "node_id": header.node_id, "release": header.release,
+            "cluster_id": hex::encode(&header.cluster_id), "node_id": header.node_id, "release": header.release,
             "taken_at": moment(header.taken_at_ms), "state_at": moment(header.clock_ms),
             "applied_index": header.applied.map_or(0, |applied| applied.index),
             "last_event_id": header.last_event_id, "events": header.events, "rows": self.digest.rows,
-            "credentials": header.credentials, "bytes": self.bytes, "digest": hex(&self.digest.hash),
+            "credentials": header.credentials, "bytes": self.bytes, "digest": hex::encode(self.digest.hash),
             "boundaries": boundaries.collect::<Vec<_>>(),
         })
     }

@@ -10,7 +10,6 @@ use tidemark_server::{
     node,
 };
 
-use super::hex;
 use crate::{
     exit::CliError,
     output::{Form, Output, Tone, grouped},
@@ -50,14 +49,14 @@ pub async fn run(args: ForceNewArgs, output: Output) -> Result<(), CliError> {
     let identity = forced.identity;
     if output.form() == Form::Json {
         return output.json(&json!({
-            "cluster_id": hex(&identity.cluster_id), "node_id": identity.node_id,
+            "cluster_id": hex::encode(identity.cluster_id), "node_id": identity.node_id,
             "applied_index": forced.applied_index, "last_event_id": forced.last_event_id,
         }));
     }
     output.line(format!(
         "node {} is the only voter of the new cluster {}; it holds all entries up to {}, and event ids go on {} further",
         identity.node_id,
-        hex(&identity.cluster_id),
+        hex::encode(identity.cluster_id),
         grouped(forced.applied_index),
         grouped(SKIPPED_EVENT_IDS),
     ))?;

@@ -241,7 +241,7 @@ pub fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_js
             "last_event_id": member.last_event_id, "clock_ms": member.clock_ms, "version": member.version,
             "engine": member.engine, "fsync_p50_us": member.fsync_p50_us, "fsync_p99_us": member.fsync_p99_us,
             "uptime_ms": member.uptime_ms, "nats_problem": member.nats_problem,
-            "becomes_voter": member.becomes_voter, "store_id": hex(&member.store_id),
+            "becomes_voter": member.becomes_voter, "store_id": hex::encode(&member.store_id),
             "clock_offset_ms": member.clock_offset_ms, "stamp_offset_ms": member.stamp_offset_ms,
             "feature_level": member.feature_level, "free_bytes": member.free_bytes,
             "min_free_bytes": member.min_free_bytes, "disk_problem": member.disk_problem, "draining": member.draining,
@@ -254,7 +254,7 @@ pub fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_js
         json!({"severity": severity, "what": problem.what, "next": next_step(&problem)})
     });
     json!({
-        "cluster_id": hex(&info.cluster_id), "cluster_identity": identity(info),
+        "cluster_id": hex::encode(&info.cluster_id), "cluster_identity": identity(info),
         "answered_by": info.node_id, "leader_id": info.leader_id,
         "max_clock_offset_ms": info.max_clock_offset_ms, "term": info.term, "feature_level": info.feature_level,
         "health": verdict.health.name(), "verdict": verdict.text, "problems": problems.collect::<Vec<_>>(),
@@ -267,7 +267,7 @@ fn verify(compared: &CompareReplicasResponse, output: Output) -> Result<(), CliE
         Form::Json => {
             let replicas = compared.replicas.iter().map(|replica| {
                 json!({
-                    "node_id": replica.node_id, "digest": hex(&replica.digest),
+                    "node_id": replica.node_id, "digest": hex::encode(&replica.digest),
                     "applied_index": replica.applied_index, "row_count": replica.row_count,
                     "problem": replica.problem,
                 })
@@ -281,7 +281,7 @@ fn verify(compared: &CompareReplicasResponse, output: Output) -> Result<(), CliE
                     replica.node_id.to_string(),
                     grouped(replica.applied_index),
                     grouped(replica.row_count),
-                    hex(&replica.digest).chars().take(16).collect(),
+                    hex::encode(&replica.digest).chars().take(16).collect(),
                     replica.problem.clone(),
                 ]);
             }
@@ -304,11 +304,6 @@ fn difference(compared: &CompareReplicasResponse) -> &'static str {
     } else {
         "replicas differ"
     }
-}
-
-/// Hexadecimal digits.
-pub fn hex(data: &[u8]) -> String {
-    data.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
 //! Tables for people: aligned by the width of characters, and no wider than their terminal.
+//!
+//! `comfy-table` keeps widths in 16 bits, so it would cut or wrap a large event even in a pipe.
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 

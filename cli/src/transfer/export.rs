@@ -19,7 +19,6 @@ use tokio::sync::mpsc;
 use super::{Part, line, parts};
 use crate::{
     backup::PartFile,
-    cluster::hex,
     exit::CliError,
     output::{Form, Output, counted, grouped, progress},
     signals,
@@ -60,7 +59,7 @@ pub async fn run(client: &Client, args: ExportArgs, output: Output) -> Result<()
     let Exported { digest, left_out } = exported;
     match output.form() {
         Form::Json => output.json(&json!({
-            "boundary": args.boundary, "rows": digest.rows, "digest": hex(&digest.hash),
+            "boundary": args.boundary, "rows": digest.rows, "digest": hex::encode(digest.hash),
             "conditional_events_left_out": left_out,
         })),
         Form::Human => {

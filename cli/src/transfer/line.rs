@@ -24,7 +24,6 @@ use super::{Batch, Head, Part};
 use crate::{
     append::parse_attribute,
     arguments::position::{PositionText, shown},
-    cluster::hex,
 };
 
 /// Version of the lines.
@@ -180,11 +179,11 @@ pub fn encode(part: &Part) -> Vec<u8> {
         Part::Head(head) => put(&mut lines, &Line::Boundary(definition(head))),
         Part::Rows(rows) => rows.iter().for_each(|(key, value)| put_row(&mut lines, key, value)),
         Part::Index(index) => {
-            let definition = hex(&index.encode_to_vec());
+            let definition = hex::encode(index.encode_to_vec());
             put(&mut lines, &Line::Index(Index { name: index.name.clone(), definition }));
         }
         Part::End { digest, left_out } => {
-            let (rows, digest) = (digest.rows, hex(&digest.hash));
+            let (rows, digest) = (digest.rows, hex::encode(digest.hash));
             put(&mut lines, &Line::End(End { rows, digest, conditional_events_left_out: *left_out }));
         }
     }
@@ -223,7 +222,7 @@ fn put_row(lines: &mut Vec<u8>, key: &Bytes, value: &Bytes) {
         return put_event(lines, &key, &stored);
     }
     let table = tables::TABLES.iter().find(|(tag, _)| key.first() == Some(tag)).map_or("", |(_, name)| *name);
-    let row = Row { table: table.to_owned(), key: hex(&key[KEY_AT..]), value: hex(value) };
+    let row = Row { table: table.to_owned(), key: hex::encode(&key[KEY_AT..]), value: hex::encode(value) };
     put(lines, &Line::Row(row));
 }
 
@@ -232,8 +231,9 @@ const KEY_AT: usize = 9;
 
 fn put_event(lines: &mut Vec<u8>, key: &EventKey, stored: &StoredEvent) {
     let (data, metadata) = (json_of(&stored.data), json_of(&stored.metadata));
-    let in_digits =
-        |bytes: &Bytes, json: Option<&RawValue>| (json.is_none() && !bytes.is_empty()).then(|| hex(bytes));
+    let in_digits = |bytes: &Bytes, json: Option<&RawValue>| {
+        (json.is_none() && !bytes.is_empty()).then(|| hex::encode(bytes))
+    };
     let attributes = stored.attributes.iter().map(|Attribute { key, value }| match value {
         Some(Value::Integer(number)) => json!([key, number]),
         Some(Value::Text(text)) => json!([key, text]),
@@ -439,9 +439,7 @@ fn attributes(list: &RawValue) -> Result<Vec<Attribute>, LineError> {
 
 /// Reads hexadecimal digits.
 fn unhex(digits: &str) -> Option<Bytes> {
-    let digit = |digit: u8| char::from(digit).to_digit(16);
-    let (pairs, []) = digits.as_bytes().as_chunks::<2>() else { return None };
-    pairs.iter().map(|[high, low]| u8::try_from(digit(*high)? << 4 | digit(*low)?).ok()).collect()
+    hex::decode(digits).ok().map(Bytes::from)
 }
 
 #[cfg(test)]

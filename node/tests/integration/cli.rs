@@ -6,6 +6,7 @@ mod first_steps;
 mod foreign_files;
 mod imports;
 mod tables;
+mod version;
 
 use std::{
     io::Write,

@@ -31,10 +31,6 @@ pub struct PeerIdentity {
     pub node_id: NodeId,
 }
 
-fn hex(id: [u8; 16]) -> String {
-    format!("{:032x}", u128::from_be_bytes(id))
-}
-
 fn ascii(value: String) -> MetadataValue<Ascii> {
     MetadataValue::try_from(value).expect("hexadecimal and decimal digits are ASCII")
 }
@@ -54,7 +50,7 @@ pub(super) struct CallMetadata {
 impl CallMetadata {
     pub(super) fn new(own: &PeerIdentity, target: NodeId, stores: Arc<OnceLock<Stores>>) -> Self {
         Self {
-            cluster: ascii(hex(own.cluster_id)),
+            cluster: ascii(hex::encode(own.cluster_id)),
             group: ascii(own.group_id.to_string()),
             from: ascii(own.node_id.to_string()),
             to: ascii(target.to_string()),
@@ -72,9 +68,9 @@ impl Interceptor for CallMetadata {
         metadata.insert(FROM, self.from.clone());
         metadata.insert(TO, self.to.clone());
         if let Some(stores) = self.stores.get() {
-            metadata.insert(FROM_STORE, ascii(hex(stores.own())));
+            metadata.insert(FROM_STORE, ascii(hex::encode(stores.own())));
             if let Some(store) = stores.of(self.target) {
-                metadata.insert(TO_STORE, ascii(hex(store)));
+                metadata.insert(TO_STORE, ascii(hex::encode(store)));
             }
         }
         Ok(request)
@@ -89,8 +85,11 @@ pub(super) fn caller(metadata: &MetadataMap) -> Option<NodeId> {
 /// Checks that a call is for this member and comes from who it says.
 pub(super) fn check(metadata: &MetadataMap, own: &PeerIdentity, stores: &Stores) -> Result<(), Status> {
     let header = |name: &str| metadata.get(name).and_then(|value| value.to_str().ok());
-    let checks =
-        [(CLUSTER, hex(own.cluster_id)), (GROUP, own.group_id.to_string()), (TO, own.node_id.to_string())];
+    let checks = [
+        (CLUSTER, hex::encode(own.cluster_id)),
+        (GROUP, own.group_id.to_string()),
+        (TO, own.node_id.to_string()),
+    ];
     for (name, own) in checks {
         let theirs = header(name).unwrap_or("nothing");
         if theirs != own {

@@ -167,19 +167,8 @@ mod tests {
             policy: Default::default(),
         };
         Boundary {
-            definition,
-            incarnation: EventId::ZERO,
-            created_at_ms: 0,
-            state: BoundaryState::Active,
-            failure: String::new(),
             changed_at: Position::START,
-            erasure: None,
-            removed_to: Position::NONE,
-            original_hash: None,
-            trim: Default::default(),
-            erased_id: EventId::ZERO,
-            schema_mode: Default::default(),
-            schemas_id: None,
+            ..Boundary::new(definition, EventId::ZERO, 0, BoundaryState::Active)
         }
     }
 

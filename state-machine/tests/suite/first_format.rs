@@ -25,9 +25,8 @@ fn written_then() -> Vec<(Entry, String)> {
     parts.map(|(entry, digest)| (Entry::Command(bytes(entry)), digest.to_owned())).collect()
 }
 
-fn bytes(hex: &str) -> Bytes {
-    let digits = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal");
-    (0..hex.len()).step_by(2).map(digits).collect()
+fn bytes(digits: &str) -> Bytes {
+    hex::decode(digits).expect("hexadecimal").into()
 }
 
 /// A replica that has applied all of those entries, in chunks of the given size.

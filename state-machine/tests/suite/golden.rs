@@ -388,7 +388,7 @@ fn row(replica: &Replica, key: &Bytes, value: Bytes) -> String {
         }
         tables::IDEMPOTENCY => {
             let key = tables::parse_idempotency_key(key).expect("well formed");
-            format!("idempotency {} {}", name(key.boundary), hex(&key.key_hash[..4]))
+            format!("idempotency {} {}", name(key.boundary), hex::encode(&key.key_hash[..4]))
         }
         tables::EVENTS => {
             let key = tables::parse_event_key(key).expect("well formed");
@@ -413,7 +413,8 @@ fn row(replica: &Replica, key: &Bytes, value: Bytes) -> String {
         tables::EXPIRY => match tables::parse_expiry_key(key).expect("well formed") {
             (at, Expiring::Idempotency { first_event_id }) => {
                 let keys = tables::parse_idempotency_keys(&value).expect("well formed");
-                let keys = keys.map(|key| format!(" {} {}", name(key.boundary), hex(&key.key_hash[..4])));
+                let keys =
+                    keys.map(|key| format!(" {} {}", name(key.boundary), hex::encode(&key.key_hash[..4])));
                 format!("expiry {at} entry {first_event_id}:{}", keys.collect::<String>())
             }
             (at, Expiring::Event(key)) => format!("expiry {at} event {}", key.position()),
@@ -432,11 +433,7 @@ fn row(replica: &Replica, key: &Bytes, value: Bytes) -> String {
                 [hash, first].map(|part| u64::from_be_bytes(part.try_into().expect("a number")));
             format!("contexts of {} from {first} on: {} bytes", name(BoundaryHash(hash)), value.len())
         }
-        tables::CONSUMER_GROUPS => format!("group row {} = {}", hex(&key[9..]), hex(&value)),
-        _ => format!("{} = {}", String::from_utf8_lossy(key), hex(&value)),
+        tables::CONSUMER_GROUPS => format!("group row {} = {}", hex::encode(&key[9..]), hex::encode(&value)),
+        _ => format!("{} = {}", String::from_utf8_lossy(key), hex::encode(&value)),
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

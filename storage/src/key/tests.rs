@@ -29,10 +29,6 @@ fn vectors() -> Vec<Vector> {
         .collect()
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// The physical key that a vector gives without its tag.
 fn tagged(json: &serde_json::Value) -> String {
     format!("65{}", json.as_str().expect("text"))
@@ -50,15 +46,23 @@ fn keys_and_bounds_match_every_vector() {
         };
         let event_id = EventId::new(vector.event_id).expect("in range");
         let key = EventKey { boundary, bucket, event_id };
-        assert_eq!(hex(&key.encode()), vector.json["key_hex"], "{vector:?}");
+        assert_eq!(hex::encode(key.encode()), vector.json["key_hex"], "{vector:?}");
         assert_eq!(EventKey::decode(&key.encode()).expect("well formed"), key);
         assert_eq!(key.position().commit_position, vector.json["commit_position"], "{vector:?}");
         assert_eq!(key.position().prepare_position, vector.json["prepare_position"], "{vector:?}");
         assert_eq!(EventKey::at(boundary, key.position()), key);
-        assert_eq!(hex(&boundary_lower(boundary)), tagged(&vector.json["boundary_lower_hex"]), "{vector:?}");
-        assert_eq!(hex(&boundary_upper(boundary)), tagged(&vector.json["boundary_upper_hex"]), "{vector:?}");
+        assert_eq!(
+            hex::encode(boundary_lower(boundary)),
+            tagged(&vector.json["boundary_lower_hex"]),
+            "{vector:?}"
+        );
+        assert_eq!(
+            hex::encode(boundary_upper(boundary)),
+            tagged(&vector.json["boundary_upper_hex"]),
+            "{vector:?}"
+        );
         let now = bucket_now(vector.time_ms, vector.width_ms);
-        let due = hex(&due_upper(boundary, now));
+        let due = hex::encode(due_upper(boundary, now));
         assert_eq!(due, tagged(&vector.json["due_upper_at_time_ms_hex"]), "{vector:?}");
     }
 }
