@@ -70,26 +70,17 @@ impl Run {
     /// Writes the rows of an active boundary, as an entry would that creates one.
     fn install(&mut self) -> Result<(), Box<dyn Error>> {
         self.index += 1;
-        let boundary = Boundary {
-            definition: BoundaryDefinition {
+        let boundary = Boundary::new(
+            BoundaryDefinition {
                 name: NAME.to_owned(),
                 time_bucket_ms: 1,
                 idempotency_retention_ms: IDEMPOTENCY_RETENTION_MS_DEFAULT,
                 ..BoundaryDefinition::default()
             },
-            incarnation: EventId::ZERO.checked_add(1).expect("in range"),
-            created_at_ms: self.time_ms,
-            state: BoundaryState::Active,
-            failure: String::new(),
-            changed_at: Position::NONE,
-            erasure: None,
-            removed_to: Position::NONE,
-            original_hash: None,
-            trim: Default::default(),
-            erased_id: EventId::ZERO,
-            schema_mode: Default::default(),
-            schemas_id: None,
-        };
+            EventId::ZERO.checked_add(1).expect("in range"),
+            self.time_ms,
+            BoundaryState::Active,
+        );
         // The index on the event type is complete at once.
         let prefix = [&[1][..], &boundary.incarnation.get().to_be_bytes()].concat();
         let progress = LocalIndexesRow {

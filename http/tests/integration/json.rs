@@ -4,7 +4,7 @@ use proptest::{
     collection::vec,
     prelude::*,
     strategy::Union,
-    test_runner::{Config, RngSeed, TestRunner},
+    test_runner::{Config, TestRunner},
 };
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, Value};
@@ -20,12 +20,7 @@ fn descriptor(name: &str) -> MessageDescriptor {
 }
 
 fn runner(cases: u32) -> TestRunner {
-    TestRunner::new(Config {
-        cases,
-        rng_seed: RngSeed::Fixed(1),
-        failure_persistence: None,
-        ..Config::default()
-    })
+    TestRunner::new(Config { cases, failure_persistence: None, ..Config::default() })
 }
 
 fn message(descriptor: MessageDescriptor) -> BoxedStrategy<DynamicMessage> {

@@ -217,7 +217,7 @@ fn any_workload() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 12, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(12))]
 
     #[test]
     fn random_workloads_survive_cuts_everywhere(steps in any_workload(), seed in 0..1_000_000_u64) {

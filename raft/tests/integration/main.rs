@@ -9,3 +9,5 @@ mod log_format;
 mod log_operation;
 mod log_suite;
 mod membership;
+#[path = "../../../storage/tests/support/property_cases.rs"]
+mod property_cases;

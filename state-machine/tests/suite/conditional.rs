@@ -407,7 +407,7 @@ pub fn check(steps: &[Step], width_ms: u64) -> Run {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(300))]
 
     #[test]
     fn an_event_happens_exactly_if_its_facts_hold_when_its_entry_is_applied(

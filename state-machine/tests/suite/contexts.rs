@@ -442,7 +442,7 @@ fn assert_contexts_are_kept(accepted: &[(WriteId, Option<WriteContext>)], state:
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(300))]
 
     #[test]
     fn conditional_saves_have_the_outcomes_of_one_after_another(

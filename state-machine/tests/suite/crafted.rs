@@ -8,7 +8,7 @@ use tidemark_state_machine::{
     command::{AppendBatch, AppendRequest, Bootstrap, Digest, Due, EventToAppend, Tick},
     read::{self, PageRequest, Unlimited},
 };
-use tidemark_storage::{Batch, BoundaryHash, Direction, Durability, EventId, Position, tables};
+use tidemark_storage::{Batch, BoundaryHash, Direction, Durability, EventId, tables};
 
 use crate::fixture::{Replica, stored};
 
@@ -26,21 +26,7 @@ fn definition(name: &str) -> BoundaryDefinition {
 }
 
 fn boundary(name: &str, state: BoundaryState) -> Boundary {
-    Boundary {
-        definition: definition(name),
-        incarnation: id(1),
-        created_at_ms: 0,
-        state,
-        failure: String::new(),
-        changed_at: Position::NONE,
-        erasure: None,
-        removed_to: Position::NONE,
-        original_hash: None,
-        trim: Default::default(),
-        erased_id: EventId::ZERO,
-        schema_mode: Default::default(),
-        schemas_id: None,
-    }
+    Boundary::new(definition(name), id(1), 0, state)
 }
 
 fn put(replica: &Replica, rows: &[(Bytes, Vec<u8>)]) {

@@ -12,7 +12,7 @@ use crate::query_reference::{expanded_cmp, number, text};
 
 fn config() -> ProptestConfig {
     // A failure found here becomes a test of its own, so no file of seeds is kept.
-    ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() }
+    crate::property_cases::cases(2_000)
 }
 
 fn encoded(values: &[Value<'_>]) -> Vec<u8> {

@@ -94,7 +94,7 @@ fn request(from: Option<Position>, count_max: usize) -> PageRequest {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(crate::property_cases::cases(400))]
 
     #[test]
     fn a_census_that_follows_in_small_steps_counts_each_visible_event_once(

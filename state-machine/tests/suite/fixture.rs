@@ -164,21 +164,7 @@ impl Replica {
         let snapshot = self.snapshot();
         let before = metadata::read_clock(&*snapshot).expect("readable");
         let clock = before.observe(time_ms);
-        let boundary = Boundary {
-            definition,
-            incarnation: event_id,
-            created_at_ms: clock.0,
-            state: BoundaryState::Active,
-            failure: String::new(),
-            changed_at: Position::NONE,
-            erasure: None,
-            removed_to: Position::NONE,
-            original_hash: None,
-            trim: Default::default(),
-            erased_id: EventId::ZERO,
-            schema_mode: Default::default(),
-            schemas_id: None,
-        };
+        let boundary = Boundary::new(definition, event_id, clock.0, BoundaryState::Active);
         let hash = boundary.hash();
         // The index on the event type is complete at once.
         let prefix = [&[1][..], &event_id.get().to_be_bytes()].concat();

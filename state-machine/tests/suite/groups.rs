@@ -514,7 +514,7 @@ fn compare(run: &Run, group: &GroupLife, model: &Model) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(200))]
 
     #[test]
     fn groups_equal_a_naive_model(steps in steps()) {

@@ -303,7 +303,7 @@ fn pages(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 150, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(150))]
 
     #[test]
     fn an_index_never_changes_an_answer(

@@ -285,7 +285,7 @@ impl Run {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(300))]
 
     #[test]
     fn leases_equal_a_naive_model(steps in steps()) {

@@ -17,6 +17,8 @@ mod leases;
 mod names;
 mod positions;
 mod properties;
+#[path = "../../../storage/tests/support/property_cases.rs"]
+mod property_cases;
 mod queries;
 mod query_reference;
 mod query_texts;

@@ -239,7 +239,7 @@ fn later() -> impl Strategy<Value = Later> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(2_000))]
 
     #[test]
     fn the_evaluator_agrees_with_a_model_that_flattens_the_event(nested in nested(), queries in vec(queries(), 8)) {
@@ -252,7 +252,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 120, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(120))]
 
     #[test]
     fn a_census_agrees_with_a_model_that_flattens_the_events(events in vec(nested(), 20)) {

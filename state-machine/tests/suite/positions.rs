@@ -148,7 +148,7 @@ fn apply(replica: &mut Replica, time_ms: u64, commits: Vec<PositionCommit>) -> V
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(200))]
 
     #[test]
     fn positions_equal_a_naive_model(steps in steps()) {

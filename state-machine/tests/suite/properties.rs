@@ -23,7 +23,7 @@ use crate::{
 
 fn config() -> ProptestConfig {
     // A failure found here becomes a test of its own, so no file of seeds is kept.
-    ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() }
+    crate::property_cases::cases(200)
 }
 
 const EVERYTHING: PageRequest = PageRequest {

@@ -16,7 +16,7 @@ use crate::query_reference::{Model, ModelEvent, OPERATORS, events, model, querie
 
 fn config() -> ProptestConfig {
     // A failure found here becomes a test of its own, so no file of seeds is kept.
-    ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() }
+    crate::property_cases::cases(400)
 }
 
 /// One case of the vectors.

@@ -52,21 +52,12 @@ impl Reference {
     pub fn install(&mut self, install: &Install) {
         self.clock_ms = self.clock_ms.max(install.time_ms);
         self.last_id = install.event_id.get();
-        self.boundaries.push(Boundary {
-            definition: install.definition.clone(),
-            incarnation: install.event_id,
-            created_at_ms: self.clock_ms,
-            state: BoundaryState::Active,
-            failure: String::new(),
-            changed_at: Position::NONE,
-            erasure: None,
-            removed_to: Position::NONE,
-            original_hash: None,
-            trim: Default::default(),
-            erased_id: EventId::ZERO,
-            schema_mode: Default::default(),
-            schemas_id: None,
-        });
+        self.boundaries.push(Boundary::new(
+            install.definition.clone(),
+            install.event_id,
+            self.clock_ms,
+            BoundaryState::Active,
+        ));
     }
 
     pub fn apply(&mut self, command: &Command) -> Outcome {

@@ -333,7 +333,7 @@ impl<C: Crashing> StateMachineTest for Against<C> {
 
 /// Cases with a disk below them take milliseconds each for opening and flushing.
 fn config(cases: u32) -> Config {
-    Config { cases, failure_persistence: None, max_shrink_iters: 300, ..Config::default() }
+    Config { max_shrink_iters: 300, ..crate::property_cases::cases(cases) }
 }
 
 prop_state_machine! {

@@ -2,4 +2,6 @@
 
 mod engines_against_a_model;
 mod layers;
+#[path = "../support/property_cases.rs"]
+mod property_cases;
 mod sizes;

@@ -44,21 +44,7 @@ impl Replica {
             time_bucket_ms: 1,
             ..BoundaryDefinition::default()
         };
-        let boundary = Boundary {
-            definition,
-            incarnation: id(1),
-            created_at_ms: TIME_MS,
-            state: BoundaryState::Active,
-            failure: String::new(),
-            changed_at: Position::NONE,
-            erasure: None,
-            removed_to: Position::NONE,
-            original_hash: None,
-            trim: Default::default(),
-            erased_id: EventId::ZERO,
-            schema_mode: Default::default(),
-            schemas_id: None,
-        };
+        let boundary = Boundary::new(definition, id(1), TIME_MS, BoundaryState::Active);
         let mut batch = Batch::new();
         batch.put(tables::boundary_key(boundary.hash()), boundary.encode());
         batch.put(tables::clock_key(), encode_clock(ClockMs(TIME_MS)));

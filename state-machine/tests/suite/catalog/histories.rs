@@ -155,7 +155,7 @@ fn check(run: &Run, model: &Model) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::property_cases::cases(60))]
 
     #[test]
     fn boundaries_go_through_their_states_alike_on_all_replicas(steps in steps(), chunk in 2..20_usize) {

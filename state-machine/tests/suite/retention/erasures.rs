@@ -353,7 +353,7 @@ fn check((has_limit, steps): (bool, Vec<Step>)) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(crate::property_cases::cases(48))]
 
     #[test]
     fn erasures_leave_no_value_and_change_no_other_answer(history in history()) {

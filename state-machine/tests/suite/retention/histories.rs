@@ -202,7 +202,7 @@ impl History {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(crate::property_cases::cases(128))]
 
     #[test]
     fn trims_saves_and_contexts_agree_with_the_rows(

@@ -419,7 +419,7 @@ impl History {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(crate::property_cases::cases(128))]
 
     #[test]
     fn no_command_removes_more_than_its_preview_says(steps in vec(step(), 30..90)) {
