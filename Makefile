@@ -53,12 +53,20 @@ test: ## Runs the integration tests on SQLite, with three-node clusters; needs o
 lint: ## Checks formatting, lints, documentation, generated code and dependencies
 test-rust: ## Runs all Rust tests on both engines
 test-faults: ## Runs short fault tests on real processes, and the demos; partitions need root
-test-clients: ## Tests the clients, their packages and the examples of the manual
-test lint test-rust test-faults test-clients:
+test-clients: ## Tests the clients and the examples of the manual
+nightly: ## Tries fresh seeds, fuzzes, and installs the packages, within a time budget (MINUTES=60)
+test lint test-rust test-faults test-clients nightly:
 	@scripts/test.sh $@
 
 verify: test demo ## Runs the demo and all five tiers, as CI does
 	@AFTER_TEST=yes scripts/test.sh test-rust lint test-faults test-clients
+
+audit: ## Looks up the dependencies of all five languages in a database of advisories
+	@scripts/check/audit.sh $(ARGS)
+
+coverage: ## Lists how many lines only each module of tests runs (ARGS="-p tidemark-schema --by-test")
+	@scripts/system-packages.sh clients
+	scripts/check/coverage.py $(ARGS)
 
 clients: engine = $(or $(ENGINE),sqlite)
 clients: ## Plays the scenarios that every client must pass (ENGINE=sqlite or rocksdb, ARGS="--only answer_lost")
@@ -100,7 +108,7 @@ boundaries: ## Measures what thousands of boundaries cost (N=10000)
 	$(target_dir)/release/chaos boundaries --count $(N) --engine $(engine)
 
 security: ## Measures revocations, the time of refusals, and saves beside slow connections and wrong logins
-	scripts/with-rocksdb.sh cargo test --locked --release -p tidemark-node --features rocksdb --test security -- --ignored --nocapture --test-threads 1
+	scripts/with-rocksdb.sh cargo test --locked --release -p tidemark-node --features rocksdb --test extended -- security::figures --ignored --nocapture --test-threads 1
 
 ##@ Release
 

@@ -90,6 +90,5 @@ lost-volumes: ## Takes the volume of one node five times under load, without an 
 	$(MAKE) recovery ARGS="--part volumes $(ARGS)"
 
 fuzz: SECONDS_EACH ?= 600
-fuzz: TARGETS ?= $(notdir $(wildcard chaos-tests/fuzz/seeds/*))
 fuzz: ## Feeds random input to the parsers, all targets at once (SECONDS_EACH=600 TARGETS="csv query")
 	@scripts/check/fuzz.sh $(SECONDS_EACH) $(TARGETS)

@@ -36,8 +36,7 @@ generate() { # language directory
 }
 
 check() { # language program
-    local fresh=$work/generated
-    echo "--- $1"
+    local fresh=$work/generated/$1
     generate "$1" "$fresh"
     diff -ru -x __pycache__ "$("clients/$1/tasks" generated)" "$fresh" ||
         { echo "the generated code of clients/$1 is out of date: run make fix" >&2; exit 1; }
@@ -57,7 +56,16 @@ build)
     flock 9
     for language in "${usable[@]}"; do "clients/$language/tasks" build 9>&-; done
     ;;
-check) for language in "${usable[@]}"; do check "$language" "$2"; done ;;
+check)
+    # Tests of clients often wait, so two languages run at a time.
+    lines "${usable[@]}" | xargs --no-run-if-empty --max-args 1 --max-procs 2 scripts/clients.sh check-one "$2" || exit 1
+    ;;
+check-one)
+    exec 3>&1 >"$work/$3.log" 2>&1
+    language=$3
+    trap 'echo "--- $language: exit code $? after $SECONDS s" | cat "$work/$language.log" - >&3' EXIT
+    check "$language" "$2"
+    ;;
 package)
     mkdir -p "$2"
     for language in "${usable[@]}"; do "clients/$language/tasks" package "$(realpath "$2")"; done

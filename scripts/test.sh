@@ -2,7 +2,7 @@
 # Runs tiers of checks: `test.sh TIER…`, with the names of their make targets. docs/internals/testing.md describes them. It changes no source
 # file, and ends at the first step that fails.
 #
-# AFTER_TEST=yes leaves out what `make test` and `make demo` have just run.
+# AFTER_TEST=yes leaves out what `make test` and `make demo` have just run. `nightly` reads MINUTES, SEED and ONLY.
 #
 # The workspace is compiled twice: with its default features for `test` and the demo, and with all features for the other tiers.
 set -euo pipefail
@@ -13,6 +13,8 @@ target=${CARGO_TARGET_DIR:-target}
 everything=(--locked --workspace --features "full,seeded-faults")
 # openraft's validation of its own state would take a third of the simulator's time. The tier `test` has it.
 everything+=(--config profile.dev.package.validit.debug-assertions=false)
+# A node spends most of its time in these crates.
+for crate in proto raft state-machine storage; do everything+=(--config "profile.dev.package.tidemark-$crate.opt-level=1"); done
 # Without unit tests, for which each crate is compiled a second time.
 first_tests=(--locked --workspace --test suite --test integration)
 # Most tests of nodes wait half of their time.
@@ -28,16 +30,19 @@ linting='' lints_beside=false
 trap 'kill -- ${linting:+"-$linting"} $(jobs -p) 2>/dev/null || true; rm -rf "$built"' EXIT
 
 summary=()
+# The processor time of the children that have ended. Linux counts it in hundredths of a second.
+cpu_seconds() { awk '{ print int(($16 + $17) / 100) }' /proc/$$/stat; }
 # `set -e` does not apply to the function that a step runs: join its parts with `&&`.
 step() {
-    local title=$1 began=$SECONDS
+    local title=$1 began=$SECONDS used
+    used=$(cpu_seconds)
     shift
     printf '\n=== %s\n' "$title"
     if ! "$@"; then
         printf '\n=== FAILED after %d s: %s\n' $((SECONDS - began)) "$title" >&2
         exit 1
     fi
-    summary+=("$(printf '%5d s  %s' $((SECONDS - began)) "$title")")
+    summary+=("$(printf '%5d s %5d CPU-s  %s' $((SECONDS - began)) $(($(cpu_seconds) - used)) "$title")")
 }
 
 skip() {
@@ -82,6 +87,7 @@ build() { # more targets
 
 tier_test() {
     local tests=(cargo test "${first_tests[@]}")
+    local -x PROPERTY_CASES_PERCENT=${PROPERTY_CASES_PERCENT:-10}
     scripts/system-packages.sh base
     step "build with SQLite" "${tests[@]}" --no-run
     step "integration tests (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" "${tests[@]}" --no-fail-fast -- --test-threads "$threads"
@@ -122,8 +128,6 @@ tier_lint() {
     step "clippy" clippy
     step "rustdoc" docs
     step "generated code is up to date" generated
-    # The tier `test` has built SQLite without RocksDB.
-    step "RocksDB alone" one_engine rocksdb
     step "dependencies: bans, licences, sources" dependencies
 }
 
@@ -148,7 +152,13 @@ finish_linting() {
 
 has_nextest() { cargo nextest --version >/dev/null 2>&1; }
 names_of_tests() { cargo nextest list --message-format oneline "$@" | sort; }
-# The tests of `make test` name their engines, so they would do the same again. Only the embedded example takes the default one.
+# Prints a filterset for the tests of all source files that match a pattern.
+tests_in_files_with() {
+    grep -rlE --include '*.rs' "$1" ./*/src ./*/tests | sed -E 's#(/mod)?\.rs$##; s#^./([^/]+)/(src|tests/[^/]+)/#\1 #; s#/#::#g' |
+        awk '{ printf "%s(package(tidemark-%s) and test(/^%s::(tests::)?[^:]+$/))", (NR > 1 ? " or " : ""), $1, $2 }'
+}
+# The tests of `make test` name their engines, so they would do the same again. Only the embedded example takes the default one,
+# and the property tests have run only a part of their cases.
 choose_tests() {
     local first='binary(=suite) or binary(=integration)'
     wanted='all()'
@@ -156,7 +166,7 @@ choose_tests() {
     if [ -n "${AFTER_TEST:-}" ]; then
         names_of_tests "${first_tests[@]}" >"$built/done" &&
             names_of_tests "${everything[@]}" --tests --filterset "$first" >"$built/all" || return
-        wanted="not ($first) or package(tidemark-example-embedded)"
+        wanted="not ($first) or package(tidemark-example-embedded) or $(tests_in_files_with property_cases::)"
         wanted+=$(comm -13 "$built/done" "$built/all" | awk '{ printf " or (binary_id(=%s) and test(=%s))", $1, $2 }')
     fi
     cargo nextest list "${everything[@]}" --tests --list-type binaries-only --message-format json >"$built/binaries"
@@ -169,7 +179,7 @@ rust_tests() {
     fi
 }
 
-tier_test-rust() {
+install_test_programs() {
     install_nats
     scripts/system-packages.sh http
     scripts/system-packages.sh addresses
@@ -181,6 +191,10 @@ tier_test-rust() {
     [ -n "$TYPESCRIPT_EXAMPLE" ] || skip "examples/typescript needs Node.js"
     [ -w /dev/fuse ] || skip "the tests of the simulated disk need /dev/fuse"
     unshare --map-root-user --mount true || skip "the tests of full disks and host names need namespaces"
+}
+
+tier_test-rust() {
+    install_test_programs
     PATH=$PATH:$(scripts/setup/cargo-tool.sh nextest)
     build --tests
     step "doc tests" cargo test "${everything[@]}" --doc
@@ -262,20 +276,7 @@ client_faults() {
         ends_with_1 suite sqlite --language rust --fault "${fault%:*}" --only "${fault#*:}" || return 1
     done
 }
-# Only CI installs the packages, because that asks the registries each time.
-readmes() {
-    if [ "${CI:-}" != true ]; then
-        scripts/check/check-clients.py "$built/tidemark" "${languages[@]}"
-    else
-        scripts/clients.sh package "$built/packages" &&
-            scripts/check/check-clients.py --packages "$built/packages" "$built/tidemark" "${languages[@]}"
-    fi
-}
-rust_readme() { RUST_EXAMPLES=$built scripts/check/check-clients.py "$built/tidemark" rust; }
-server_packages() {
-    strip -o "$built/stripped" "$built/tidemark" &&
-        scripts/release/package-server.py "$built/stripped" "$built/server" && scripts/check/check-server-packages.py "$built/server"
-}
+readmes() { RUST_EXAMPLES=$built scripts/check/check-clients.py "$built/tidemark" "$@"; }
 projections() { RUST_EXAMPLES=$built scripts/check/check-projections.py "$built/tidemark" rust "${languages[@]}" --kills 3; }
 models() { RUST_EXAMPLES=$built scripts/check/check-models.py "$built/tidemark" rust "${languages[@]}"; }
 rust_courses() {
@@ -287,31 +288,110 @@ manual() { RUST_EXAMPLES=$built scripts/check/check-docs.py "$built/tidemark"; }
 webhooks() { "$(scripts/setup/python-tools.sh)/python" scripts/check/check-webhooks.py "$@"; }
 archive() { nice -n 5 scripts/check/check-archive.py "$built/tidemark" --jobs 3 "${drills[@]}"; }
 
-tier_test-clients() {
-    local languages line drills=()
-    install_nats
+build_clients() {
+    local line
     scripts/system-packages.sh http
     scripts/system-packages.sh clients || skip "the clients need Python with venv, and git"
     scripts/system-packages.sh postgres || skip "the projections into PostgreSQL need its server"
-    scripts/setup/s3-servers.sh >/dev/null || { skip "the drill of the archive on S3 needs micromamba"; drills=(--skip s3); }
     mapfile -t languages < <(scripts/clients.sh usable)
-    [[ " ${languages[*]} " == *" python "* ]] || drills+=(--skip promotion)
     while read -r line; do skip "${line#SKIPPED }"; done < <(scripts/clients.sh skipped)
     build
     step "clients in other languages build" scripts/clients.sh build
+}
+has_language() { [[ " ${languages[*]} " == *" $1 "* ]]; }
+
+tier_test-clients() {
+    local drills=()
+    install_nats
+    scripts/setup/s3-servers.sh >/dev/null || { skip "the drill of the archive on S3 needs micromamba"; drills=(--skip s3); }
+    build_clients
+    has_language python || drills+=(--skip promotion)
     if [ ${#languages[@]} != 0 ]; then
         step "clients: generated code, lints, types, tests" scripts/clients.sh check "$built/tidemark"
-        step "clients: the program of each README while leaders die, and the packages of the server" \
-            side_by_side readmes -- server_packages
-        step "the program of the README for Rust, and projections that are killed, while leaders die" \
-            side_by_side rust_readme -- projections
-        step "webhooks, the course example in Rust, and the API references" \
-            side_by_side webhooks "$built/tidemark" -- side_by_side rust_courses -- scripts/clients.sh docs "$built/docs"
+        step "the program of each README, and projections that are killed, while leaders die" \
+            side_by_side readmes rust "${languages[@]}" -- projections
+        step "webhooks, and the course example in Rust" side_by_side webhooks "$built/tidemark" -- rust_courses
         step "the commands and programs of the README and the manual, cached models against a full fold, and drills of the archive" \
             side_by_side manual -- side_by_side models -- archive
     fi
     step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"
     step "seeded faults of a client are caught" client_faults
+}
+
+client_packages() { scripts/clients.sh package "$built/packages" && readmes --packages "$built/packages" "${languages[@]}"; }
+server_packages() {
+    strip -o "$built/stripped" "$built/tidemark" &&
+        scripts/release/package-server.py "$built/stripped" "$built/server" && scripts/check/check-server-packages.py "$built/server"
+}
+spring() { ! has_language java || scripts/check/with-test-nodes.py "$built/tidemark" clients/java/tasks check-spring; }
+
+build_for_packages() {
+    build_clients
+    ! has_language java || step "the programs for Spring Boot build" clients/java/tasks build-spring
+}
+check_packages() {
+    [ ${#languages[@]} != 0 ] || return 0
+    step "the packages of the clients and of the server install and run" side_by_side client_packages -- server_packages
+    step "the Java client with two releases of Spring Boot, and the API references" \
+        side_by_side spring -- scripts/clients.sh docs "$built/docs"
+}
+
+# Runs a function with one seed after another, at least once, while another round fits into its share of the time that is left.
+explore() { # percent function
+    local end=$((SECONDS + (deadline - SECONDS) * $1 / 100)) began=$SECONDS rounds=0
+    while ((rounds == 0 || SECONDS + (SECONDS - began) / rounds <= end)); do
+        "$2" $((SEED + rounds)) || { echo "REPLAY: make nightly ONLY=$2 SEED=$((SEED + rounds)) MINUTES=0" >&2; return 1; }
+        rounds=$((rounds + 1))
+        ((MINUTES > 0)) || break
+    done
+    echo "$2: the seeds $SEED to $((SEED + rounds - 1)) pass"
+}
+properties() { wanted=$(tests_in_files_with 'proptest!|prop_state_machine!|TestRunner::new') PROPTEST_RNG_SEED=$1 rust_tests; }
+# Fourteen seeds in a row have two archives.
+simulations() { "$built/chaos" sim --seeds "$((14 * $1))..$((14 * $1 + 14))" --nodes $(($1 % 4 == 3 ? 5 : 3)); }
+nemeses() {
+    local engines=(sqlite rocksdb) nemesis=${faults[$1 / 2 % ${#faults[@]}]} report=$target/nightly/nemeses
+    rm -rf "$report"
+    "$built/chaos" run --seed "$1" --nemesis "$nemesis" --engine "${engines[$1 % 2]}" --archive --time 1 --time-limits report \
+        --report "$report" && { ! command -v go >/dev/null || scripts/check/porcupine.sh "$report"; }
+}
+
+tier_nightly() {
+    local deadline parts=(packages properties nemeses simulations fuzzing) faults=(kill kill-all "kill,pause" "clock,membership")
+    MINUTES=${MINUTES:-60} SEED=${SEED:-$((RANDOM << 15 | RANDOM))}
+    [[ $MINUTES,$SEED =~ ^(0|[1-9][0-9]{0,4}),(0|[1-9][0-9]{0,14})$ ]] ||
+        { echo "MINUTES and SEED must be whole numbers, but are $MINUTES and $SEED" >&2; exit 2; }
+    [[ -z ${ONLY:-} || $ONLY != *" "* && " ${parts[*]} " == *" $ONLY "* ]] || { echo "ONLY is $ONLY, but must be one of: ${parts[*]}" >&2; exit 2; }
+    wants() { [ "${ONLY:-$1}" = "$1" ]; }
+    share() { if [ -n "${ONLY:-}" ]; then echo 100; else echo "$1"; fi; }
+
+    if wants properties; then
+        PATH=$PATH:$(scripts/setup/cargo-tool.sh nextest)
+        has_nextest || install_test_programs
+        build --tests
+        step "list of tests" choose_tests
+    fi
+    build
+    if wants nemeses; then
+        command -v go >/dev/null || skip "Porcupine needs Go"
+        if [ "$(id -u)" = 0 ] && [ -w /dev/fuse ]; then
+            scripts/system-packages.sh network
+            faults+=(halves leader-alone disk-stall power)
+        else
+            skip "network partitions and faults of disks need root and /dev/fuse"
+        fi
+    fi
+    ! wants packages || build_for_packages
+    ! wants fuzzing || step "the fuzz targets build" scripts/check/fuzz.sh build
+
+    deadline=$((SECONDS + 60 * MINUTES))
+    echo "SEED=$SEED, for $MINUTES minutes, with $("$built/tidemark" --version)"
+    ! wants packages || check_packages
+    ! wants properties || step "property tests from seed $SEED" explore "$(share 15)" properties
+    ! wants nemeses || step "faults on real processes from seed $SEED" explore "$(share 25)" nemeses
+    ! wants simulations || step "simulations from seed $SEED" explore "$(share 65)" simulations
+    # libFuzzer needs a few seconds to start and to stop.
+    ! wants fuzzing || step "fuzzing" scripts/check/fuzz.sh $((deadline - SECONDS > 20 ? deadline - SECONDS - 10 : 10))
 }
 
 installation() {
@@ -330,11 +410,15 @@ tier_release-check() {
         step "source compatibility with $baseline" scripts/check/check-compatibility.sh "$baseline"
         step "rolling upgrade from $baseline" make upgrade FROM="$baseline"
     done
+    # The tier `test` builds SQLite without RocksDB.
+    step "RocksDB alone" one_engine rocksdb
     step "tests compile with SQLite alone" one_engine sqlite --all-targets
     step "tests compile with RocksDB alone" one_engine rocksdb --all-targets
     step "cargo install gives a binary that runs the demo" installation
     step "an update under Kubernetes keeps the quorum" scripts/check/check-rollout.py "$built/bin/tidemark"
     step "a running cluster of ${baselines[0]} is secured under load" securing
+    build_for_packages
+    check_packages
     step "packages" make packages
     step "imports that are killed, resumed and repeated" imports
     step "webhooks while everything is killed" webhooks "$built/bin/tidemark" --events 10000 --kills 5
@@ -348,7 +432,7 @@ tier_release-check() {
 
 for tier in "${@:-}"; do
     declare -F "tier_$tier" >/dev/null ||
-        { echo "usage: scripts/test.sh test | lint | test-rust | test-faults | test-clients | release-check ..." >&2; exit 2; }
+        { echo "usage: scripts/test.sh test | lint | test-rust | test-faults | test-clients | nightly | release-check ..." >&2; exit 2; }
 done
 for tier in "$@"; do
     if [ "$tier" = lint ] && $lints_beside; then start_linting; else "tier_$tier"; fi
@@ -357,5 +441,5 @@ done
 
 printf '\n=== passed: %s\n' "$*"
 printf '%s\n' "${summary[@]}"
-printf '%5d s  in all\n' "$SECONDS"
+printf '%5d s %5d CPU-s  in all\n' "$SECONDS" "$(cpu_seconds)"
 [ "$*" != test ] || echo "Not run: make lint, make test-rust, make test-faults, make test-clients. make verify runs all tiers."

@@ -99,14 +99,20 @@
         <jackson.version>${jackson.oldest}</jackson.version>
       </properties>
     </profile>
+    <!-- For `tasks build-spring`. -->
+    <profile>
+      <id>spring</id>
+      <modules>
+        <module>spring</module>
+        <module>spring/boot-4</module>
+      </modules>
+    </profile>
     <!-- For `tasks build`: adds the linters, the tests and the programs. -->
     <profile>
       <id>development</id>
       <modules>
         <module>examples</module>
         <module>conformance</module>
-        <module>spring</module>
-        <module>spring/boot-4</module>
       </modules>
       <properties>
         <maven.test.skip>false</maven.test.skip>

@@ -1,10 +1,13 @@
 #!/usr/bin/env bash
-# Runs fuzz targets side by side: `fuzz.sh SECONDS TARGET…`. An input fails if it panics, or takes more than 10 s or 512 MiB.
+# Runs fuzz targets side by side: `fuzz.sh SECONDS|build [TARGET…]`, by default all.
+# An input fails if it panics, or takes more than 10 s or 512 MiB.
 # Each target leaves its log and any failing input in chaos-tests/fuzz/artifacts.
 set -euo pipefail
 cd "$(dirname "$0")/../../chaos-tests/fuzz"
 seconds=$1
 shift
+all=(seeds/*)
+[ $# != 0 ] || set -- "${all[@]#seeds/}"
 
 # libFuzzer needs the C++ compiler that RocksDB needs.
 ../../scripts/system-packages.sh rocksdb
@@ -13,6 +16,7 @@ cp ../../Cargo.lock .
 host=$(rustc --print host-tuple)
 flags=(--cfg fuzzing --cfg tokio_unstable -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-{level=3,inline-8bit-counters,pc-table,trace-compares})
 RUSTFLAGS=${flags[*]} cargo build --target "$host" --target-dir target "${@/#/--bin=}"
+[ "$seconds" != build ] || exit 0
 
 declare -A running
 trap 'jobs -p | xargs -r kill' EXIT

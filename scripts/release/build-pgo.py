@@ -32,13 +32,10 @@ def rustc(what: str) -> str:
 
 
 def llvm_profdata() -> Path:
-    """That of the toolchain: the format of profiles changes with each release of LLVM."""
-    path = Path(rustc("target-libdir")).with_name("bin") / "llvm-profdata"
-    if not path.exists() and shutil.which("rustup"):
-        subprocess.run(["rustup", "component", "add", "llvm-tools"], cwd=ROOT, check=False)
-    if not path.exists():
-        sys.exit(f"there is no {path}: install Rust's llvm-tools, or run make packages PGO=no")
-    return path
+    found = subprocess.run([ROOT / "scripts/setup/llvm-tools.sh"], stdout=subprocess.PIPE, text=True, check=False)
+    if found.returncode:
+        sys.exit("llvm-profdata is missing: install Rust's llvm-tools, or run make packages PGO=no")
+    return Path(found.stdout.strip()) / "llvm-profdata"
 
 
 def build(flag: str) -> Path:
