@@ -11,7 +11,7 @@ fi
 copy=$(realpath -m "${CARGO_TARGET_DIR:-target}/typescript")
 mkdir -p "$copy"
 rm -rf "$copy/proto" "$copy/examples/typescript/src"
-tar -c proto/proto console/assets node/tests/console/inspect.js biome.json examples/typescript/{*.json,*.yaml,.npmrc,src/*.ts} | tar -x -C "$copy"
+tar -c proto/proto console/assets node/tests/extended/console/inspect.js biome.json examples/typescript/{*.json,*.yaml,.npmrc,src/*.ts} | tar -x -C "$copy"
 cd "$copy/examples/typescript"
 {
     if ! cmp -s package-lock.json node_modules/.installed; then
@@ -21,7 +21,7 @@ cd "$copy/examples/typescript"
     npm run --silent build
     tools=$PWD/node_modules/.bin
     cd "$copy"
-    "$tools/biome" ci --colors=off --error-on-warnings examples/typescript/src/*.ts console/assets/console.js node/tests/console/inspect.js
+    "$tools/biome" ci --colors=off --error-on-warnings examples/typescript/src/*.ts console/assets/console.js node/tests/extended/console/inspect.js
     "$tools/tsc" --allowJs --checkJs --noEmit --strict --target es2022 --lib es2022,dom console/assets/console.js
 } >&2
 echo "$copy/examples/typescript/dist/payments.js"

@@ -2,18 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message;
 use tidemark_orisun::pb;
 use tidemark_proto::{
     FILE_DESCRIPTOR_SET,
+    encoded::Encoded,
     v1::{self, consume_request::Item, save_events_stream_response::Result as Saved},
 };
-use tonic::{
-    Status,
-    codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
-};
+use tonic::Status;
 
 use super::*;
 
@@ -21,47 +19,9 @@ use super::*;
 const TARGET: &str = "missing";
 const NAME: &str = "mailer";
 
-/// Messages as they are.
-#[derive(Clone, Copy)]
-struct Raw;
-
-impl Codec for Raw {
-    type Encode = Vec<u8>;
-    type Decode = Bytes;
-    type Encoder = Self;
-    type Decoder = Self;
-
-    fn encoder(&mut self) -> Self {
-        Self
-    }
-
-    fn decoder(&mut self) -> Self {
-        Self
-    }
-}
-
-impl Encoder for Raw {
-    type Item = Vec<u8>;
-    type Error = Status;
-
-    fn encode(&mut self, item: Vec<u8>, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        buffer.put_slice(&item);
-        Ok(())
-    }
-}
-
-impl Decoder for Raw {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
-    }
-}
-
 /// The first answer to one message.
 pub async fn call(channel: Channel, rpc: &str, token: Option<&str>, message: Vec<u8>) -> Result<(), Status> {
-    let (mut grpc, messages) = (tonic::client::Grpc::new(channel), tokio_stream::once(message));
+    let (mut grpc, messages) = (tonic::client::Grpc::new(channel), tokio_stream::once(Bytes::from(message)));
     let request = match token {
         Some(token) => with_token(token, messages),
         None => Request::new(messages),
@@ -70,7 +30,8 @@ pub async fn call(channel: Channel, rpc: &str, token: Option<&str>, message: Vec
     let (service, method) = rpc.rsplit_once('.').expect("a service and a method");
     let package = if service.contains('.') { "" } else { "tidemark.v1." };
     let path = format!("/{package}{service}/{method}").parse().expect("a path");
-    let answer = grpc.streaming(request, path, Raw).await?.into_inner().message().await?.unwrap_or_default();
+    let answer =
+        grpc.streaming(request, path, Encoded).await?.into_inner().message().await?.unwrap_or_default();
     // Both streams have an error in the same field.
     match v1::SaveEventsStreamResponse::decode(answer).map(|answer| answer.result) {
         Ok(Some(Saved::Error(error))) if rpc.ends_with("EventsStream") => Err(ApiError::from(error).into()),
