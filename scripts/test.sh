@@ -40,6 +40,7 @@ step() {
     printf '\n=== %s\n' "$title"
     if ! "$@"; then
         printf '\n=== FAILED after %d s: %s\n' $((SECONDS - began)) "$title" >&2
+        [ -z "${replay:-}" ] || echo "REPLAY: $replay" >&2
         exit 1
     fi
     summary+=("$(printf '%5d s %5d CPU-s  %s' $((SECONDS - began)) $(($(cpu_seconds) - used)) "$title")")
@@ -152,7 +153,7 @@ finish_linting() {
 
 has_nextest() { cargo nextest --version >/dev/null 2>&1; }
 names_of_tests() { cargo nextest list --message-format oneline "$@" | sort; }
-# Prints a filterset for the tests of all source files that match a pattern.
+# Prints a filterset for the tests of all source files that match a pattern. A module must be named as its file is.
 tests_in_files_with() {
     grep -rlE --include '*.rs' "$1" ./*/src ./*/tests | sed -E 's#(/mod)?\.rs$##; s#^./([^/]+)/(src|tests/[^/]+)/#\1 #; s#/#::#g' |
         awk '{ printf "%s(package(tidemark-%s) and test(/^%s::(tests::)?[^:]+$/))", (NR > 1 ? " or " : ""), $1, $2 }'
@@ -330,6 +331,7 @@ build_for_packages() {
     ! has_language java || step "the programs for Spring Boot build" clients/java/tasks build-spring
 }
 check_packages() {
+    local replay="make nightly ONLY=packages"
     [ ${#languages[@]} != 0 ] || return 0
     step "the packages of the clients and of the server install and run" side_by_side client_packages -- server_packages
     step "the Java client with two releases of Spring Boot, and the API references" \
@@ -340,24 +342,33 @@ check_packages() {
 explore() { # percent function
     local end=$((SECONDS + (deadline - SECONDS) * $1 / 100)) began=$SECONDS rounds=0
     while ((rounds == 0 || SECONDS + (SECONDS - began) / rounds <= end)); do
-        "$2" $((SEED + rounds)) || { echo "REPLAY: make nightly ONLY=$2 SEED=$((SEED + rounds)) MINUTES=0" >&2; return 1; }
+        replay="make nightly ONLY=$2 SEED=$((SEED + rounds)) MINUTES=0"
+        "$2" $((SEED + rounds)) || return
         rounds=$((rounds + 1))
         ((MINUTES > 0)) || break
     done
+    replay=
     echo "$2: the seeds $SEED to $((SEED + rounds - 1)) pass"
 }
 properties() { wanted=$(tests_in_files_with 'proptest!|prop_state_machine!|TestRunner::new') PROPTEST_RNG_SEED=$1 rust_tests; }
 # Fourteen seeds in a row have two archives.
 simulations() { "$built/chaos" sim --seeds "$((14 * $1))..$((14 * $1 + 14))" --nodes $(($1 % 4 == 3 ? 5 : 3)); }
 nemeses() {
-    local engines=(sqlite rocksdb) nemesis=${faults[$1 / 2 % ${#faults[@]}]} report=$target/nightly/nemeses
+    local engines=(sqlite rocksdb) report=$target/nightly/nemeses turn=$(($1 / 2 % 8))
+    local faults=(kill kill-all "kill,pause" "clock,membership" halves leader-alone disk-stall power)
+    if ((turn >= 4)) && ! $is_privileged; then
+        echo "seed $1 has the fault ${faults[turn]}, which needs root and /dev/fuse" >&2
+        # A replay must not pass with another fault.
+        ((MINUTES > 0)) || return 1
+        turn=$((turn - 4))
+    fi
     rm -rf "$report"
-    "$built/chaos" run --seed "$1" --nemesis "$nemesis" --engine "${engines[$1 % 2]}" --archive --time 1 --time-limits report \
+    "$built/chaos" run --seed "$1" --nemesis "${faults[turn]}" --engine "${engines[$1 % 2]}" --archive --time 1 --time-limits report \
         --report "$report" && { ! command -v go >/dev/null || scripts/check/porcupine.sh "$report"; }
 }
 
 tier_nightly() {
-    local deadline parts=(packages properties nemeses simulations fuzzing) faults=(kill kill-all "kill,pause" "clock,membership")
+    local deadline parts=(packages properties nemeses simulations fuzzing) is_privileged=false
     MINUTES=${MINUTES:-60} SEED=${SEED:-$((RANDOM << 15 | RANDOM))}
     [[ $MINUTES,$SEED =~ ^(0|[1-9][0-9]{0,4}),(0|[1-9][0-9]{0,14})$ ]] ||
         { echo "MINUTES and SEED must be whole numbers, but are $MINUTES and $SEED" >&2; exit 2; }
@@ -376,7 +387,7 @@ tier_nightly() {
         command -v go >/dev/null || skip "Porcupine needs Go"
         if [ "$(id -u)" = 0 ] && [ -w /dev/fuse ]; then
             scripts/system-packages.sh network
-            faults+=(halves leader-alone disk-stall power)
+            is_privileged=true
         else
             skip "network partitions and faults of disks need root and /dev/fuse"
         fi

@@ -202,5 +202,4 @@ fn event_index(field: &str) -> Option<usize> {
 }
 
 #[cfg(test)]
-#[path = "import_tests.rs"]
 mod tests;
