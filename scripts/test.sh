@@ -13,8 +13,6 @@ target=${CARGO_TARGET_DIR:-target}
 everything=(--locked --workspace --features "full,seeded-faults")
 # openraft's validation of its own state would take a third of the simulator's time. The tier `test` has it.
 everything+=(--config profile.dev.package.validit.debug-assertions=false)
-# A node spends most of its time in these crates.
-for crate in proto raft state-machine storage; do everything+=(--config "profile.dev.package.tidemark-$crate.opt-level=1"); done
 # Without unit tests, for which each crate is compiled a second time.
 first_tests=(--locked --workspace --test suite --test integration)
 # Most tests of nodes wait half of their time.
