@@ -2,6 +2,8 @@ package tidemark
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	v1 "tidemark/v1"
@@ -26,6 +28,44 @@ func (m Model[S]) StateAsOfTime(ctx context.Context, client *Client, boundary st
 		return state, err
 	}
 	return m.StateAsOf(ctx, client, boundary, position, options...)
+}
+
+// StateAsOfWritten is [Model.StateAsOf] the end of an append, when its scheduled events had not happened yet.
+func (m Model[S]) StateAsOfWritten(ctx context.Context, client *Client, boundary string, written Written, options ...DecideOption) (state S, err error) {
+	position, err := client.endOf(ctx, boundary, written)
+	if err != nil {
+		return state, err
+	}
+	return m.StateAsOf(ctx, client, boundary, position, options...)
+}
+
+// endOf returns the head just after an append. A scheduled event lies elsewhere, but has the time of its append.
+func (c *Client) endOf(ctx context.Context, boundary string, written Written) (Position, error) {
+	first, last := Start, written.Position
+	if _, err := fmt.Sscanf(written.WriteID, "%16x%16x%16x", new(uint64), &first.Commit, &first.Prepare); err != nil {
+		return Nothing, invalidf("%q is no write id: give the result of a save", written.WriteID)
+	}
+	for _, at := range []Position{last, first} {
+		if slices.Contains(written.Handles, uint64(at.Prepare)) {
+			return Position{at.Commit, last.Prepare}, nil
+		}
+		// In this order, because the event may happen meanwhile.
+		scheduled, err := v1.NewSchedulesClient(c.Conn()).ListScheduled(ctx, &v1.ListScheduledRequest{Boundary: boundary, FromPosition: at.Proto(), Count: 1})
+		if err != nil {
+			return Nothing, err
+		}
+		page, err := v1.NewEventStoreClient(c.Conn()).GetEvents(ctx, &v1.GetEventsRequest{Boundary: boundary, FromPosition: at.Proto(), Count: 1})
+		if err != nil {
+			return Nothing, err
+		}
+		for _, event := range eventsFromProto(append(scheduled.Events, page.Events...)) {
+			if event.Position == at {
+				then, err := c.positionAt(ctx, boundary, event.AppendedAt)
+				return Position{then.Commit, min(then.Prepare, last.Prepare)}, err
+			}
+		}
+	}
+	return Nothing, invalidf("the first and the last event of this append are gone or were moved: give a position or a time")
 }
 
 // positionAt returns the cut or Nothing if no event is that old.

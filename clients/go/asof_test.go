@@ -84,3 +84,28 @@ func TestAFoldSeesTheStoredEvent(t *testing.T) {
 	testkit.Must(tidemark.All(tidemark.Fold(all, see), tidemark.FoldCached(tidemark.Cached{Name: "m"}, all, see)).State(t.Context(), f.Client, f.Boundary))
 	testkit.Equal(t, seen, slices.Repeat(events, 2))
 }
+
+func TestTheResultOfAnAppendGivesTheStateJustAfterIt(t *testing.T) {
+	t.Parallel()
+	f, all := tidemarktest.New(t), tidemark.Select(counted{})
+	now, later := tidemark.NewEvent{Data: counted{1}}, tidemark.NewEvent{Data: counted{1}, Delay: time.Hour}
+	conditional := later
+	conditional.FireIf = []tidemark.Observation{all.Query().LatestAt(tidemark.Nothing)}
+	var results []tidemark.Written
+	for _, events := range [][]tidemark.NewEvent{{now, later}, {later, now, later}, {conditional}, {later}, {now}} {
+		results = append(results, testkit.Must(f.Client.Save(t.Context(), f.Boundary, events)))
+	}
+	cancel := func(i int) {
+		request := &v1.CancelScheduledRequest{Boundary: f.Boundary, Position: results[i].Position.Proto()}
+		testkit.Must(v1.NewSchedulesClient(f.Client.Conn()).CancelScheduled(t.Context(), request))
+	}
+	state := func(i int) (int, error) {
+		return tidemark.Fold(all, addUp).StateAsOfWritten(t.Context(), f.Client, f.Boundary, results[i])
+	}
+	cancel(0)
+	for i, want := range []int{1, 2, 2, 2, 3} {
+		testkit.Equal(t, testkit.Must(state(i)), want)
+	}
+	cancel(3)
+	testkit.ErrorSays(t, testkit.ErrorOf(state(3)), "gone or were moved")
+}

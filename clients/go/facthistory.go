@@ -13,9 +13,15 @@ type mark struct {
 	Origin               string
 	Through, First, Last Position
 	ExpiresMs            int64 // 0 if none expires.
+	// AppendedMs is of the last match, because a node that has lost it may assign its position again. 0 in older snapshots.
+	AppendedMs int64
 }
 
+// next has the last match read again, which shows that the node still has it.
 func (m *mark) next() *v1.Position {
+	if m.Last != Nothing {
+		return m.Last.Proto()
+	}
 	if m.Through == Start {
 		return nil
 	}
@@ -28,8 +34,8 @@ func (m *mark) hasLostEvents(view *v1.ReadState) bool {
 	return isCut || m.ExpiresMs != 0 && m.ExpiresMs <= int64(view.GetClockMs())
 }
 
-// continuesIn goes on in the view, unless that shows other matches up to here.
-func (m *mark) continuesIn(view *v1.ReadState) bool {
+// continuesIn goes on with a read from next, unless that shows other matches up to here.
+func (m *mark) continuesIn(view *v1.ReadState, events []*Event) bool {
 	var origin string
 	if view != nil && view.ClusterDigest != nil {
 		origin = fmt.Sprintf("%d.%d.%d", view.GetClusterDigest(), view.GetIncarnation(), view.GetErasedId())
@@ -38,7 +44,8 @@ func (m *mark) continuesIn(view *v1.ReadState) bool {
 		m.Origin = origin
 		return true
 	}
-	return m.Origin == origin && isWithin(m.Through, view) && !m.hasLostEvents(view)
+	hasLast := len(events) > 0 && events[0].Position == m.Last && (m.AppendedMs == 0 || m.AppendedMs == events[0].AppendedAt.UnixMilli())
+	return (hasLast || m.Last == Nothing) && m.Origin == origin && isWithin(m.Through, view) && !m.hasLostEvents(view)
 }
 
 func isWithin(position Position, view *v1.ReadState) bool {
@@ -67,6 +74,7 @@ func (h *factHistory) add(events []*Event) error {
 		if h.Through, h.Last = event.Position, event.Position; h.First == Nothing {
 			h.First = event.Position
 		}
+		h.AppendedMs = event.AppendedAt.UnixMilli()
 		if at := event.ExpiresAt.UnixMilli(); !event.ExpiresAt.IsZero() {
 			h.ExpiresMs = min(cmp.Or(h.ExpiresMs, at), at)
 		}

@@ -195,14 +195,26 @@ func (r *factReader) readLatest(ctx context.Context, h *factHistory, first small
 func (r *factReader) readAll(ctx context.Context, h *factHistory, first smallRead) (*v1.ReadState, error) {
 	seen := r.first
 	if page := first.response.GetPage(); page != nil {
-		if seen = page.ReadState; !h.continuesIn(seen) {
+		events := eventsFromProto(page.Batch.GetEvents())
+		if seen = page.ReadState; !h.continuesIn(seen, events) {
 			h.clear()
-		} else if goesOn, err := r.add(h, eventsFromProto(page.Batch.GetEvents()), seen); err != nil || !goesOn || page.NextPosition == nil {
+		} else if goesOn, err := r.add(h, events, seen); err != nil || !goesOn || page.NextPosition == nil {
 			return seen, err
 		} else if h.Origin == "" {
 			h.clear()
 		}
 	}
+	if h.fold == nil || r.asOf != nil {
+		return r.readLong(ctx, h, first, seen)
+	}
+	err := h.fold.shared(ctx, &h.mark, func() (err error) {
+		seen, err = r.readLong(ctx, h, first, seen)
+		return err
+	})
+	return seen, err
+}
+
+func (r *factReader) readLong(ctx context.Context, h *factHistory, first smallRead, seen *v1.ReadState) (*v1.ReadState, error) {
 	for ; ; h.clear() {
 		continues := h.Origin != ""
 		request := &v1.ReadEventsRequest{Boundary: r.boundary, Query: first.request.Read.Query, FromPosition: h.next(), Consistency: asFreshAs(seen)}
@@ -217,7 +229,7 @@ func (r *factReader) readRest(ctx context.Context, h *factHistory, request *v1.R
 	rest := &reader{client: r.client, request: request, bond: &r.bond}
 	defer rest.closeStream()
 	events, err := rest.nextPage(ctx)
-	if err == nil && !h.continuesIn(rest.firstView) {
+	if err == nil && !h.continuesIn(rest.firstView, events) {
 		return nil, true, nil
 	}
 	for ; err == nil; events, err = rest.nextPage(ctx) {
@@ -230,6 +242,7 @@ func (r *factReader) readRest(ctx context.Context, h *factHistory, request *v1.R
 
 // add reports whether all events are within the position of the attempt.
 func (r *factReader) add(h *factHistory, events []*Event, view *v1.ReadState) (bool, error) {
+	events = slices.DeleteFunc(events, func(e *Event) bool { return e.Position == h.Last })
 	within := slices.DeleteFunc(events, func(e *Event) bool { return !isWithin(e.Position, cmp.Or(r.first, view)) || r.isTooLate(e.Position) })
 	held := len(within)
 	for _, other := range r.histories {

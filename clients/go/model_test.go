@@ -1,8 +1,12 @@
 package tidemark_test
 
 import (
+	"context"
 	"errors"
+	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"tidemark"
 	"tidemark/internal/testkit"
@@ -112,4 +116,32 @@ func TestAStateThatJSONWouldChangeIsNotCached(t *testing.T) {
 		testkit.Equal(t, testkit.Must(model.State(t.Context(), client, f.Boundary, tidemark.MaxEvents(1))).count, 2)
 	}
 	testkit.Equal(t, log.Count("export all its fields"), 2)
+}
+
+type silentStore struct {
+	tidemark.Store[int]
+	asked atomic.Int32
+	end   <-chan struct{}
+}
+
+func (s *silentStore) Checkpoint(context.Context, string) (string, error) {
+	s.asked.Add(1)
+	<-s.end
+	return "", errTaken
+}
+
+func TestConcurrentCommandsFoldAHistoryOnceAndGiveASilentStoreUp(t *testing.T) {
+	t.Parallel()
+	var log testkit.Log
+	var folded atomic.Int32
+	f := tidemarktest.New(t).Given(slices.Repeat([]any{counted{1}}, 1000)...)
+	client := connect(t, tidemark.Options{Logger: log.Logger(), RequestTimeout: 5 * time.Second}, f.Address)
+	store := &silentStore{end: t.Context().Done()}
+	model := tidemark.FoldCached(tidemark.Cached{Name: "m", Snapshots: tidemark.SnapshotsIn(store)}, tidemark.Select(counted{}),
+		func(count int, _ tidemark.Decoded[counted]) int { folded.Add(1); return count + 1 })
+	state := func() (int, error) { return model.State(t.Context(), client, f.Boundary) }
+	for _, wait := range []func() (int, error){testkit.Start(state), testkit.Start(state), testkit.Start(state)} {
+		testkit.Equal(t, testkit.Must(wait()), 1000)
+	}
+	testkit.Equal(t, []bool{folded.Load() < 2000, store.asked.Load() <= 3, log.Count("not responded") > 0}, []bool{true, true, true})
 }

@@ -75,7 +75,7 @@ func TestAHandlerGetsTheContextOfItsEventOnRequestAndNeverThatOfItsWorker(t *tes
 	}
 }
 
-func TestAReactionToAnEventThatIsDeliveredTwiceTakesEffectOnce(t *testing.T) {
+func TestAReactionToAnEventThatIsDeliveredTwiceTakesEffectOnceAndASecondOneNeedsAStep(t *testing.T) {
 	t.Parallel()
 	source, target := tidemarktest.New(t), tidemarktest.New(t)
 	cause := testkit.Must(source.Client.Save(inRequest(t, "r"), source.Boundary, tidemark.Events(counted{1})))
@@ -93,10 +93,16 @@ func TestAReactionToAnEventThatIsDeliveredTwiceTakesEffectOnce(t *testing.T) {
 			stop()
 		}
 		testkit.ErrorIs(t, reaction(appendNumber(work.Attempt, func() {}))(ctx, work), nil)
+		second := func(context.Context, *tidemark.Event) (tidemark.Command, error) {
+			return appendNumber(7, func() {}), nil
+		}
+		testkit.ErrorSays(t, target.Client.Reaction(target.Boundary, second)(ctx, work), "two reactions")
+		bill := target.Client.ReactionStep(target.Boundary, "bill", second)
+		testkit.Equal(t, []error{bill(ctx, work), bill(ctx, work)}, []error{nil, nil})
 		return tidemark.RetryAfter(time.Millisecond, nil)
 	}))
 	effects, want := read(t, target, tidemark.Query{}), tidemark.RequestContextFrom(inRequest(t, "r"))
 	want.CausationID = source.Boundary + ":" + cause.Position.String()
-	testkit.Equal(t, numbers(effects), []int{0, 1})
+	testkit.Equal(t, numbers(effects), []int{0, 1, 7})
 	testkit.Equal(t, tidemark.RequestContextOf(effects[1]), want)
 }

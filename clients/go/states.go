@@ -18,6 +18,9 @@ type states struct {
 	young, old map[string]string
 	youngBytes int
 	timer      *time.Timer
+
+	longReads   sync.Map // By state: a channel that is closed after the read that other commands wait for.
+	pausedUntil sync.Map // By model: the time at which its silent store is asked again.
 }
 
 func (s *states) get(name string) string {

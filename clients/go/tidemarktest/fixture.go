@@ -74,9 +74,14 @@ func (f *Fixture) Given(events ...any) *Fixture {
 	return f
 }
 
-// When executes a command. The test fails unless its outcome is checked.
+// When executes a command. The test fails unless its outcome is checked, and each cached model gives the state of a
+// plain fold.
 func (f *Fixture) When(command tidemark.Command) *Outcome {
 	f.t.Helper()
+	// After an error the command fails too.
+	if difference, _ := command.CacheDifference(f.t.Context(), f.Client, f.Boundary); difference != "" {
+		f.t.Fatalf("%s: give it a key for the arguments of its fold, and let the fold depend on nothing else", difference)
+	}
 	o := &Outcome{t: f.t}
 	recording := tidemark.Map(command, func(events []tidemark.NewEvent) ([]tidemark.NewEvent, error) {
 		o.saved = events

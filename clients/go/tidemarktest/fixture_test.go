@@ -31,6 +31,11 @@ var (
 	})
 )
 
+func countBy(step int, key string) tidemark.Command {
+	count := tidemark.FoldCached(tidemark.Cached{Name: "m", Key: key}, tidemark.Select(opened{}), func(n int, _ tidemark.Decoded[opened]) int { return n + step })
+	return tidemark.Map(count, func(int) ([]tidemark.NewEvent, error) { return nil, nil })
+}
+
 // A recorder keeps the failure of a scenario from the real test.
 type recorder struct {
 	testing.TB
@@ -57,6 +62,11 @@ func TestAScenarioFailsOnAnyOtherOutcome(t *testing.T) {
 			f.When(open).ThenSaves(tidemark.NewEvent{Type: "Opened", Data: `{"door": "front", "by": "anna"}`})
 		}},
 		{"", func(f fixture) { f.Given(front).When(open).ThenFails(errOpen) }},
+		{"gives 1, but a plain fold 3", func(f fixture) {
+			f.Given(front).When(countBy(1, "")).ThenSaves()
+			f.When(countBy(2, "2")).ThenSaves()
+			f.When(countBy(3, "")).ThenSaves()
+		}},
 		{"want: nothing", func(f fixture) { f.When(open).ThenSaves() }},
 		{"back", func(f fixture) { f.When(open).ThenSaves(opened{"back", "anna"}) }},
 		{"delay_ms", func(f fixture) { f.When(open).ThenSaves(tidemark.NewEvent{Data: front, Delay: time.Hour}) }},

@@ -72,3 +72,25 @@ def test_a_fold_sees_the_stored_events(client, boundary, events, cached):
 
     model = PAID.fold_stored("", lambda text, paid, stored: text + line(paid.n, stored), cached)
     assert client.state(boundary, model) == "".join(map(line, (1, 2, 4), events))
+
+
+@pytest.mark.parametrize("delays", [(0, 0), (0, 3600), (3600, 0, 3600), (3600,)])
+def test_the_result_of_an_append_gives_the_state_just_after_it(client, boundary, events, delays):
+    written = client.save(boundary, [tm.new_event(Paid(10), delay=delay or None) for delay in delays])
+    client.save(boundary, Paid(100))
+    assert client.state(boundary, TOTAL, as_of=written) == 7 + 10 * delays.count(0)
+
+
+def test_an_append_ends_before_its_delayed_event_whatever_becomes_of_that(client, boundary):
+    unless = [tm.Observation(PAID, tm.NOTHING)]
+    happened = client.save(boundary, [Paid(1), tm.new_event(Paid(10), delay=0.01)])
+    wait_until(lambda: client.count(boundary) == 2)
+    conditional = client.save(boundary, tm.new_event(Paid(100), delay=3600, fire_if=unless))
+    cancelled = client.save(boundary, [Paid(1), tm.new_event(Paid(100), delay=3600)])
+    gone = client.save(boundary, tm.new_event(Paid(100), delay=3600))
+    for written in cancelled, gone:
+        client.cancel_scheduled(boundary, written.position)
+    client.save(boundary, Paid(100))
+    assert [client.state(boundary, TOTAL, as_of=one) for one in (happened, conditional, cancelled)] == [1, 11, 12]
+    with pytest.raises(ValueError, match="gone or were moved"):
+        client.state(boundary, TOTAL, as_of=gone)

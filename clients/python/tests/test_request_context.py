@@ -187,3 +187,25 @@ def test_the_process_manager_of_the_guide_survives_20_kills(client, address, bou
         counts[name, "ended" if event.type in ("Deposited", "Refunded") else event.type] += 1
     assert {counts[name, step] for name in transfers for step in ("Withdrawn", "Charged", "ended")} == {1}
     assert {"Deposited", "Refunded"} < {event.type for event in events.values()}
+
+
+async def test_a_second_reaction_to_an_event_needs_a_step(client, async_client, boundary):
+    @dataclass
+    class Done:
+        what: str
+
+    def reaction(of, what, step=""):
+        return of.reaction(boundary, lambda _: tm.select(Done).latest().decide(lambda _: Done(what)), step=step)
+
+    client.save(boundary, Done("pay"))
+    [event], ship = client.read(boundary), reaction(client, "ship")
+    for attempt in 1, 2:
+        work = tm.Work(event, attempt, boundary=boundary, group="g")
+        ship(work)
+        ship(work)
+        with pytest.raises(ValueError, match="two reactions"):
+            await reaction(async_client, "lost")(work)
+        await reaction(async_client, "bill", "bill")(work)
+        with pytest.raises(ValueError, match="two reactions"):
+            reaction(client, "lost", "bill")(work)
+    assert [event.json()["what"] for event in client.read(boundary)] == ["pay", "ship", "bill"]

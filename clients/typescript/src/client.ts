@@ -49,6 +49,7 @@ import { commitPosition, type SubscribeOptions, Subscription } from "./subscript
 import type { Events, Schemas } from "./typed.js";
 import * as v1 from "./v1/index.js";
 import type { DeliveredWork, WorkerOptions } from "./work.js";
+import { claimStep } from "./work.js";
 import { Worker } from "./worker.js";
 
 /** A client of one cluster. One is enough for a whole process. */
@@ -313,19 +314,24 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Makes a worker's handler that executes the command for each event, if any, in this boundary: with `work.key()`, and
+   * Makes a worker's handler that executes the command for each event, if any, in this boundary: with `work.key(step)`, and
    * within `RequestContext.causedBy`. It throws what `react` or the command throws.
    *
    * An event that is delivered again takes effect once, as long as the boundary keeps the key: 24 hours by default.
+   * Several reactions to one event in one boundary each need their own `step`, or else the second fails.
    */
   reaction(
     boundary: string,
     react: (event: Event) => Command | undefined | Promise<Command | undefined>,
+    step = "",
   ): (work: DeliveredWork) => Promise<void> {
+    if (typeof step !== "string") throw new TypeError("the step of a reaction must be a string");
     return (work) =>
       withRequestContext(RequestContext.causedBy(work.boundary, work.event), async () => {
         const command = await react(work.event);
-        if (command) await this.execute(boundary, command, { key: work.key(), signal: work.signal });
+        const decided =
+          command && (await this.execute(boundary, command, { key: work.key(step), signal: work.signal }));
+        if (decided?.written) claimStep(work, boundary, step, react);
       });
   }
 

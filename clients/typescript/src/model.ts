@@ -2,6 +2,7 @@
 
 import type { Codec } from "./codec.js";
 import type { DecideOptions } from "./decide.js";
+import type { Written } from "./events.js";
 import type { Facts, Found } from "./facts.js";
 import type { Position } from "./position.js";
 import { anyOf, type Query } from "./query.js";
@@ -18,10 +19,10 @@ export interface Command {
 /** For `Client.state`. */
 export interface StateOptions extends Pick<DecideOptions, "eventsMax" | "signal"> {
   /**
-   * Ignores the events after this position, or after this time by the leader's clock. A cached model is folded from the
+   * Ignores the events after this position, append, or time by the leader's clock. A cached model is folded from the
    * start. Events that have expired or were removed since then are missing, and so are erased fields.
    */
-  asOf?: Position | Date;
+  asOf?: Position | Date | Written;
 }
 
 /** Each call of `take` gives what was read for the next facts. */

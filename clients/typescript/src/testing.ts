@@ -6,10 +6,15 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { inspect, isDeepStrictEqual } from "node:util";
 import { Client } from "./client.js";
 import { eventMessage, listOf, type NewEvent } from "./events.js";
 import { parseExact } from "./exact.js";
+import { CachedFacts } from "./facts/cached.js";
+import { decodeState, encodeState } from "./facts/state-text.js";
+import type { Found } from "./facts.js";
 import type { Command } from "./model.js";
+import { Query } from "./query.js";
 import { startServer } from "./test-server.js";
 import type { Events, Schemas } from "./typed.js";
 import * as v1 from "./v1/index.js";
@@ -31,7 +36,7 @@ export interface Fixture {
   address: string;
   /** Saves the history of a scenario. Await it, or go on with `when`. */
   given(...events: NewEvent[]): Promise<void> & Pick<Fixture, "when">;
-  /** Executes a command. */
+  /** Executes a command, after it has asserted that each cached model gives the state of a plain fold. */
   when(command: Command): Outcome;
 }
 
@@ -73,7 +78,15 @@ export async function fixture<S extends Schemas>(
   };
   const when = ({ model }: Command): Outcome => {
     let saved: readonly NewEvent[] = [];
-    const executed = history.then(() =>
+    const checked = history.then(async () => {
+      for (const facts of model.facts.filter((one) => one instanceof CachedFacts)) {
+        // The command reports a fold that fails, and warns of a state that cannot be kept.
+        const difference = await differenceOf(client, boundary, facts).catch(() => "");
+        const advice = "give it a key for the arguments of its fold, and let the fold depend on nothing else";
+        if (difference) assert.fail(`the cached model ${facts.cached.name} ${difference}: ${advice}`);
+      }
+    });
+    const executed = checked.then(() =>
       client.decide(boundary, model.facts, async ({ found }) => {
         saved = listOf((await model.stateOf(found)) ?? []);
         return saved;
@@ -81,11 +94,25 @@ export async function fixture<S extends Schemas>(
     );
     return {
       thenSaves: (...events) => executed.then(() => assert.deepEqual(saved.map(compared), events.map(compared))),
-      // An error in the history is not the command's.
-      thenThrows: async (expected) => void (await Promise.all([history, assert.rejects(executed, expected)])),
+      // An error in the history or the cache is not the command's.
+      thenThrows: async (expected) => void (await Promise.all([checked, assert.rejects(executed, expected)])),
     };
   };
   return { client, boundary, address, given, when };
+}
+
+async function differenceOf(client: Client, boundary: string, facts: CachedFacts): Promise<string> {
+  const found: Found[] = [];
+  await client.decide(boundary, [facts, new Query(facts.messages())], (seen) => void found.push(...seen.found));
+  const copyOf = async (state: unknown) => decodeState(encodeState(state));
+  let [plain, copied] = [facts.initial(), facts.initial()];
+  for (const event of found[1]?.events ?? []) {
+    plain = await facts.evolve(plain, [event]);
+    copied = await facts.evolve(await copyOf(copied).catch(() => copied), [event]);
+  }
+  encodeState(plain);
+  const others = [found[0]?.state, copied].filter((state) => !isDeepStrictEqual(state, plain));
+  return others.length > 0 ? `gives ${inspect(others[0])}, but a plain fold ${inspect(plain)}` : "";
 }
 
 function compared(event: NewEvent): object {

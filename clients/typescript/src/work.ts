@@ -114,6 +114,18 @@ export function delivered({ boundary, group }: v1.ConsumeOpen, work: Work): Deli
   return { ...work, boundary, key };
 }
 
+/** Each delivery has an event of its own. */
+const reactions = new WeakMap<Event, Map<string, unknown>>();
+
+/** For a reaction whose key has a result. Another one with that key would pass for a repeat. */
+export function claimStep({ event }: Work, boundary: string, step: string, reaction: unknown): void {
+  const [owners, name] = [reactions.get(event) ?? new Map(), `${boundary}\0${step}`];
+  if ((owners.get(name) ?? reaction) !== reaction) {
+    throw new TypeError(`two reactions to one event have the step "${step}" in ${boundary}: give the second its own`);
+  }
+  reactions.set(event, owners.set(name, reaction));
+}
+
 export function openMessage(boundary: string, group: string, options: WorkerOptions): v1.ConsumeOpen {
   const { create: wanted, name, changeQuery } = options;
   if (changeQuery && !wanted) throw new TypeError("changeQuery needs the new query: give create: { query }");

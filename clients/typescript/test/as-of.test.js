@@ -89,3 +89,17 @@ test("a fold sees the stored event", async (t) => {
     assert.deepEqual(await client.state(boundary, model), events.map(shown));
   }
 });
+
+test("the result of an append gives the state just after it", async (t) => {
+  const [now, later] = [undefined, 3_600_000].map((delayMs) => ({ type: "Counted", data: { n: 1 }, delayMs }));
+  const conditional = { ...later, fireIf: [{ query: all, position: tm.NOTHING }] };
+  const { client, boundary } = await newBoundary(t);
+  const results = [];
+  for (const events of [[now, later], [later, now, later], conditional, later, now])
+    results.push(await client.save(boundary, events));
+  const stateAsOf = (asOf) => client.state(boundary, sum(), { asOf });
+  await client.cancelScheduled(boundary, results[0].position);
+  assert.deepEqual(await Promise.all(results.map(stateAsOf)), [1, 2, 2, 2, 3]);
+  await client.cancelScheduled(boundary, results[3].position);
+  await assert.rejects(stateAsOf(results[3]), /gone or were moved/);
+});

@@ -61,15 +61,65 @@ test("a state is cached for its initial value, and only if it comes back the sam
   const warn = t.mock.method(console, "warn", () => {});
   await client.save(boundary, [REMINDER, REMINDER]);
   class Own {}
+  const bytes = new Uint8Array(2);
   const rich = new Map([["a", { total: new tm.Decimal("0.10"), seen: new Set([1n]), at: [new Date(5)] }]]);
   for (const [state, folds, warnings] of [
     [rich, 2, 0],
     [7, 2, 0],
     [new Own(), 4, 2],
+    [
+      {
+        get free() {
+          return 1;
+        },
+      },
+      4,
+      4,
+    ],
+    [Object.defineProperty({ shown: 1 }, "hidden", { value: 1 }), 4, 6],
+    [[bytes, bytes.subarray(1)], 4, 8],
   ]) {
     const evolve = t.mock.fn((same) => same);
     const model = events.select("ReminderDue").fold(() => state, evolve, { name: "m", version: 1 });
     for (const _ of "12") assert.deepEqual(await client.state(boundary, model, { eventsMax: 1 }), state);
     assert.deepEqual([evolve.mock.callCount(), warn.mock.callCount()], [folds, warnings]);
   }
+});
+
+const cachedFold = (initial, evolve, more) =>
+  events.select("ReminderDue").fold(() => initial, evolve, { name: "m", version: 1, ...more });
+
+test("an object that a cached state reaches on several paths stays one object", async (t) => {
+  const { client, boundary } = await fixture(t);
+  const open = { total: new tm.Decimal(1) };
+  const model = cachedFold({ open, all: [open], set: new Set([open]), map: new Map([[open, open]]) }, (same) => same);
+  await client.state(boundary, model);
+  const copy = await client.state(boundary, model);
+  assert.notEqual(copy.open, open);
+  for (const other of [...copy.all, ...copy.set, copy.map.get(copy.open)]) assert.equal(other, copy.open);
+});
+
+test("concurrent commands fold a history once, and give a silent store up", async (t) => {
+  const { address, boundary, given } = await fixture(t);
+  const client = new tm.Client({ addresses: [address], requestTimeoutMs: 3000 });
+  t.after(() => client.close());
+  t.mock.method(console, "warn", () => {});
+  await given(...Array(1000).fill(REMINDER));
+  let folded = 0;
+  const store = { checkpoint: t.mock.fn(() => new Promise(() => {})) };
+  const model = cachedFold(0, (count) => ++folded && count + 1, { store });
+  assert.deepEqual(await Promise.all([1, 2, 3].map(() => client.state(boundary, model))), [1000, 1000, 1000]);
+  assert.ok(folded < 2000, `${folded}`);
+  assert.equal(store.checkpoint.mock.callCount(), 3);
+});
+
+test("a scenario fails if the cache changes a state", async (t) => {
+  const { given, when } = await fixture(t);
+  const outcome = (...fold) => when(cachedFold(...fold).decide(() => []));
+  await given(REMINDER, REMINDER);
+  await outcome(0, (n) => n + 1).thenSaves();
+  await outcome(0, (n) => n + 2, { key: "2" }).thenSaves();
+  await assert.rejects(outcome(0, (n) => n + 2).thenThrows(Error), /gives 2, but a plain fold 4/);
+  const open = ["open"];
+  await assert.rejects(outcome([], (state) => (state === open ? ["closed"] : open)).thenSaves(), /but a plain fold/);
 });

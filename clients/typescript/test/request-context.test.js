@@ -141,3 +141,19 @@ test("a scenario ignores what a context adds", async (t) => {
   const { when } = await fixture(t);
   await inRequest("r", () => when(append(1)).thenSaves(counted(1)));
 });
+
+test("a second reaction to an event needs a step", async (t) => {
+  const [{ client, boundary }, { boundary: target }] = [await newBoundary(t), await newBoundary(t)];
+  await client.save(boundary, PAID);
+  const [ship, lost, bill] = [undefined, undefined, "bill"].map((step, n) =>
+    client.reaction(target, () => append(n), step),
+  );
+  const worker = client.worker(boundary, "g", { create: { after: tm.START } });
+  const refused = [];
+  await worker.run(async (work) => {
+    for (const react of [ship, ship, lost, bill]) await react(work).catch(() => refused.push(react));
+    if (work.attempt === 1) throw new tm.RetryAfter(1);
+    worker.stop();
+  });
+  assert.deepEqual([refused, await client.count(target)], [[lost, lost], 2]);
+});

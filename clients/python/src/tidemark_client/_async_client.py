@@ -8,6 +8,7 @@ from typing import Any, Self, Unpack
 from google.protobuf.message import Message
 
 from tidemark_client import v1
+from tidemark_client._as_of import AsOf
 from tidemark_client._call import call
 from tidemark_client._cluster import Cluster
 from tidemark_client._count import count_events
@@ -214,9 +215,9 @@ class AsyncClient(AsyncCalls):
         return await self.decide(boundary, command._model._facts, command._decide, **options)
 
     async def state(
-        self, boundary: str, model: Model[S], *, as_of: Position | datetime | None = None, events_max: int = EVENTS_MAX
+        self, boundary: str, model: Model[S], *, as_of: AsOf | None = None, events_max: int = EVENTS_MAX
     ) -> S:
-        """Reads the state of a model, now or `as_of` a position or a time, both inclusive.
+        """Reads the state of a model, now or `as_of` a position, a time or the result of a save, all inclusive.
 
         A point that retention has removed, or a position that a restore has lost, raises `ApiError`.
         """
@@ -318,18 +319,21 @@ class AsyncClient(AsyncCalls):
         return await commit_position(self._cluster, boundary, name, position)
 
     def reaction(
-        self, boundary: str, command_for: Callable[[Event], Command | None]
+        self, boundary: str, command_for: Callable[[Event], Command | None], *, step: str = ""
     ) -> Callable[[Work], Awaitable[None]]:
         """A worker's handler that executes the command for each event in `boundary`, with that event as its cause.
 
-        The command has the key `Work.key()`, so it takes effect once however often the event is delivered, for as long
-        as `boundary` keeps idempotency keys. What its rules raise is a failure of the handler.
+        The command has the key `Work.key(step)`, so it takes effect once however often the event is delivered, for as
+        long as `boundary` keeps idempotency keys. What its rules raise is a failure of the handler.
+
+        Several reactions to one event in one boundary each need their own `step`, or else the second fails.
         """
 
         async def react(work: Work) -> None:
             with request_context(RequestContext.caused_by(work.boundary, work.event)):
-                if (command := command_for(work.event)) is not None:
-                    await self.execute(boundary, command, key=work.key())
+                command = command_for(work.event)
+                if command is not None and (await self.execute(boundary, command, key=work.key(step))).written:
+                    work._claim(boundary, step, react)
 
         return react
 

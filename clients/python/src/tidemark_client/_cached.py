@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
-import inspect
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
@@ -15,9 +15,9 @@ import msgspec
 from tidemark_client._events import Event
 from tidemark_client._fields import validate_model
 from tidemark_client._history import History, Mark
-from tidemark_client._json import is_record
 from tidemark_client._position import Position
 from tidemark_client._query import Query, query_message
+from tidemark_client._state_text import encode_state, is_same
 from tidemark_client._states import States
 from tidemark_client._store import AsyncStore, Store
 from tidemark_client._tasks import logger
@@ -29,8 +29,8 @@ _SNAPSHOT_EVENTS = 1000
 class Cached:
     """For `Selection.fold`: the client keeps the state as JSON, and a command reads only the events that are new.
 
-    A state belongs to the name, the version, the boundary, the selection and the initial state, so the fold must depend
-    on nothing else. It runs in the client's event loop.
+    A state belongs to the name, the version, the key, the boundary, the selection and the initial state, so the fold
+    must depend on nothing else. It runs in the client's event loop.
     """
 
     name: str
@@ -41,10 +41,14 @@ class Cached:
     """Also keeps snapshots among the checkpoints of this store. A failure of the store is only logged."""
     state_type: Any = None
     """Such as `dict[str, Decimal]`. By default the class of the initial state."""
+    key: str = ""
+    """Stands for the arguments that the fold uses and the selection lacks, such as a currency."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not isinstance(self.version, int):
             raise TypeError('a cached model needs a name and an integer version: write Cached("balance", 1)')
+        if not isinstance(self.key, str):
+            raise TypeError(f"the key of a cached model must be a string, not {type(self.key).__name__}")
 
 
 @dataclass(frozen=True)
@@ -53,30 +57,59 @@ class CachedFacts(Query):
     initial: Any = field(compare=False)
     evolve: Callable[[Any, Event], Any] = field(compare=False)
 
+    def decode(self, text: str) -> Any:
+        return msgspec.json.decode(text, type=self.cached.state_type or type(self.initial), dec_hook=validate_model)
+
+    def encode(self, state: object) -> str:
+        """Raises an exception unless the text gives a faithful copy."""
+        if not is_same(state, self.decode(text := encode_state(state).decode()), {}):
+            raise TypeError("it would be read back with another value: give Cached its exact state_type")
+        return text
+
 
 class Folding(History):
     """The fold of one command. Each attempt begins with the record, because rules may change their state."""
 
     def __init__(self, facts: CachedFacts, boundary: str, states: States) -> None:
         super().__init__()
-        self._facts, self._states, self.store = facts, states, facts.cached.store
-        start = _encode(["python", boundary, facts.initial], "deterministic") + query_message(facts).SerializeToString()
-        self.name = f"model:{facts.cached.name}:{hashlib.sha256(start).hexdigest()[:32]}"
+        self._facts, self._states, self.cached = facts, states, facts.cached
+        start = encode_state(["python", boundary, facts.initial], "deterministic")
+        start += query_message(facts).SerializeToString() + (self.cached.key and f"\0{self.cached.key}").encode()
+        self.former_name = f"model:{self.cached.name}:{hashlib.sha256(start).hexdigest()[:32]}"
+        self.name = f"{self.former_name}:v{self.cached.version}"
         self.record = states.get(self.name)
         self.state: Any = None
         self._unsaved = 0
-        self.is_due = self.was_stale = False
-        self.is_kept = False
+        self.is_due = self.was_stale = self.is_kept = False
 
     def resume(self) -> None:
-        """Comes before the first read of an attempt, so that the state is not ahead of that read."""
-        self.mark = Mark()
+        """Comes before a read, so that the state is not ahead of that read."""
+        self.mark, self.record = Mark(), self._states.get(self.name) or self.record
         with suppress(ValueError, TypeError, msgspec.DecodeError):
-            record = self._states.get(self.name) or self.record
-            version, origin, through, first, last, expires_ms, unsaved, state = record.split(" ", 7)
-            if int(version) == self._facts.cached.version:
-                self.state, self._unsaved, at = self._decode(state), int(unsaved), Position.parse
-                self.mark = Mark(origin, at(through), at(first), at(last), float(expires_ms))
+            _, origin, through, first, last, expires_ms, unsaved, state = self.record.split(" ", 7)
+            last, _, appended_ms = last.partition("@")
+            self.state, self._unsaved, at = self._facts.decode(state), int(unsaved), Position.parse
+            self.mark = Mark(origin, at(through), at(first), at(last), float(expires_ms), int(appended_ms or 0))
+
+    @asynccontextmanager
+    async def shared(self) -> AsyncIterator[None]:
+        """For a long read: one command makes it, and the others go on from its result."""
+        reads, own = self._states.long_reads, asyncio.Event()
+        try:
+            if (leading := reads.setdefault(self.name, own)) is not own:
+                await leading.wait()
+            if self._states.get(self.name) not in ("", self.record):
+                self.resume()
+                self.was_stale = False
+                if not self.mark.origin:
+                    self.clear()
+            yield
+            # The end of the attempt logs the failure.
+            with suppress(Exception):
+                self.keep()
+        finally:
+            if reads.get(self.name) is own:
+                reads.pop(self.name).set()
 
     def clear(self) -> None:
         super().clear()
@@ -86,86 +119,22 @@ class Folding(History):
     def keep(self) -> None:
         if not (mark := self.mark).origin:
             return
-        with _logged(self):
-            if not _is_same(self.state, self._decode(state := _encode(self.state).decode())):
-                raise TypeError("it would be read back with another value: give Cached its exact state_type")
-            if self._unsaved >= _SNAPSHOT_EVENTS:
-                self._unsaved, self.is_due = 0, True
-            read = f"{mark.origin} {mark.through} {mark.first} {mark.last} {mark.expires_ms}"
-            self.record, self.is_kept = f"{self._facts.cached.version} {read} {self._unsaved} {state}", True
-            self._states.put(self.name, self.record)
+        state = self._facts.encode(self.state)
+        if self._unsaved >= _SNAPSHOT_EVENTS:
+            self._unsaved, self.is_due = 0, True
+        read = f"{mark.origin} {mark.through} {mark.first} {mark.last}@{mark.appended_ms} {mark.expires_ms}"
+        self.record, self.is_kept = f"{self.cached.version} {read} {self._unsaved} {state}", True
+        self._states.put(self.name, self.record)
+
+    @contextmanager
+    def logged(self) -> Iterator[None]:
+        try:
+            yield
+        except Exception as why:
+            logger.warning(
+                "cannot load or keep the state of %s, so commands may read all its events: %s", self.name, why
+            )
 
     def _take(self, event: Event) -> None:
         self.state = self._facts.evolve(self.state, event)
         self._unsaved += 1
-
-    def _decode(self, state: str) -> Any:
-        state_type = self._facts.cached.state_type or type(self._facts.initial)
-        return msgspec.json.decode(state, type=state_type, dec_hook=validate_model)
-
-
-class Snapshots:
-    """Loads them before a block and stores them after it, in the caller's thread or task."""
-
-    def __init__(self, histories: Sequence[History]) -> None:
-        self._folds: list[tuple[Folding, Any]] = [
-            (one, one.store) for one in histories if isinstance(one, Folding) and one.store is not None
-        ]
-
-    async def __aenter__(self) -> None:
-        for fold, store in self._folds:
-            with _logged(fold):
-                fold.record = fold.record or await _result(store.checkpoint(fold.name))
-
-    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        for fold, store in self._folds if issubclass(kind or Exception, Exception) else ():
-            with _logged(fold):
-                # A stale snapshot may hold erased data.
-                if fold.is_kept and (fold.is_due or (fold.was_stale and await _result(store.checkpoint(fold.name)))):
-                    nothing = _result if inspect.iscoroutinefunction(store.advance) else lambda _: None
-                    await _result(store.advance(fold.name, None, fold.record, nothing))
-
-    def __enter__(self) -> None:
-        if any(inspect.iscoroutinefunction(store.advance) for _, store in self._folds):
-            raise TypeError("the store of this model is for asyncio: use AsyncClient, or a blocking store")
-        next(self.__aenter__().__await__(), None)
-
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        next(self.__aexit__(kind).__await__(), None)
-
-
-async def _result(value: Any) -> Any:
-    return await value if inspect.isawaitable(value) else value
-
-
-@contextmanager
-def _logged(fold: Folding) -> Iterator[None]:
-    try:
-        yield
-    except Exception as error:
-        logger.warning("cannot load or keep the state of %s, so commands may read all its events: %s", fold.name, error)
-
-
-def _encode(state: object, order: Any = None) -> bytes:
-    return msgspec.json.encode(state, enc_hook=_dump_model, order=order)
-
-
-def _dump_model(value: Any) -> object:
-    if not is_record(type(value)):
-        raise TypeError(f"the state of a cached model cannot hold {type(value).__name__}: use a dataclass")
-    return value.model_dump(by_alias=True, round_trip=True)
-
-
-def _is_same(kept: Any, read: Any) -> bool:
-    """Stricter than ==, for which a Counter equals a dict, and 1 equals Decimal(1)."""
-    if type(kept) is not type(read):
-        return False
-    if isinstance(kept, dict):
-        return _is_same([*kept], [*read]) and _is_same([*kept.values()], [*read.values()])
-    if isinstance(kept, list | tuple):
-        return len(kept) == len(read) and all(map(_is_same, kept, read))
-    if isinstance(kept, set | frozenset):
-        return {*map(repr, kept)} == {*map(repr, read)}
-    if is_record(type(kept)) and hasattr(kept, "__dict__"):
-        return kept == read and _is_same(sorted(vars(kept).items()), sorted(vars(read).items()))
-    return bool(kept == read and repr(kept) == repr(read))

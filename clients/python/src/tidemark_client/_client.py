@@ -4,13 +4,13 @@ import asyncio
 import contextlib
 import inspect
 from collections.abc import Callable, Coroutine, Iterable, Sequence
-from datetime import datetime
 from time import monotonic
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
 
 from google.protobuf.message import Message
 
 from tidemark_client import v1
+from tidemark_client._as_of import AsOf
 from tidemark_client._async_client import AsyncClient
 from tidemark_client._blocking_save import BlockingSaver
 from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
@@ -284,9 +284,7 @@ class Client(BlockingCalls):
             self._loop.run(self._client._scans.warn(self._client, boundary, command._model.query))
         return self.decide(boundary, command._model._facts, command._decide, **options)
 
-    def state(
-        self, boundary: str, model: Model[S], *, as_of: Position | datetime | None = None, events_max: int = EVENTS_MAX
-    ) -> S:
+    def state(self, boundary: str, model: Model[S], *, as_of: AsOf | None = None, events_max: int = EVENTS_MAX) -> S:
         """Reads the state of a model, now or `as_of` a point. Unless it is cached, it is folded in this thread."""
         reader = FactReader(self._client._cluster, boundary, model._facts, events_max, as_of)
         with reader.snapshots:
@@ -313,13 +311,16 @@ class Client(BlockingCalls):
         """Stores the position of a subscriber, unless a later one is stored. Returns the stored one."""
         return self._loop.run(self._client.commit_position(boundary, name, position))
 
-    def reaction(self, boundary: str, command_for: Callable[[Event], Command | None]) -> Callable[[Work], None]:
+    def reaction(
+        self, boundary: str, command_for: Callable[[Event], Command | None], *, step: str = ""
+    ) -> Callable[[Work], None]:
         """A worker's handler that executes the command for each event in `boundary`, with that event as its cause."""
 
         def react(work: Work) -> None:
             with request_context(RequestContext.caused_by(work.boundary, work.event)):
-                if (command := command_for(work.event)) is not None:
-                    self.execute(boundary, command, key=work.key())
+                command = command_for(work.event)
+                if command is not None and self.execute(boundary, command, key=work.key(step)).written:
+                    work._claim(boundary, step, react)
 
         return react
 

@@ -1,24 +1,25 @@
 """Reads the facts of a decision, all as of one position."""
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field
-from datetime import datetime
 from time import monotonic
 from typing import Any, TypeAlias
 
 import grpc
 
 from tidemark_client import v1
-from tidemark_client._as_of import check_kept, position_at, read_page
-from tidemark_client._cached import CachedFacts, Folding, Snapshots
+from tidemark_client._as_of import AsOf, check_kept, position_at, read_page
+from tidemark_client._cached import CachedFacts, Folding
 from tidemark_client._cluster import Attempts, Cluster
 from tidemark_client._errors import ApiError, ConflictError, ContendedError, TooManyEventsError
-from tidemark_client._events import Event, event_of
+from tidemark_client._events import Event, clock_ms_of, event_of
 from tidemark_client._history import History
 from tidemark_client._position import NOTHING, Position, position_message, position_of
 from tidemark_client._query import QueryLike, query_message
 from tidemark_client._reader import AsyncReader
+from tidemark_client._snapshots import Snapshots
 from tidemark_client._topology import is_about_caller
 
 _FULL_PAGE = 2**32 - 1
@@ -71,7 +72,7 @@ class FactReader:
         boundary: str,
         facts: Sequence[Facts],
         events_max: int,
-        as_of: Position | datetime | None = None,
+        as_of: AsOf | None = None,
     ) -> None:
         self._cluster, self._boundary, self._events_max = cluster, boundary, events_max
         self._facts, self._as_of, self._until = facts, as_of, _END
@@ -79,7 +80,7 @@ class FactReader:
             Folding(one, boundary, cluster.states) if isinstance(one, CachedFacts) else History() for one in facts
         ]
         self._kept = [one for one in self._histories if isinstance(one, Folding) and as_of is None]
-        self.snapshots = Snapshots(self._kept)
+        self.snapshots = Snapshots(cluster, self._kept)
         self.first: v1.ReadState | None = None
         """The view that has fixed the position of the latest attempt."""
 
@@ -96,7 +97,8 @@ class FactReader:
                 conflict = v1.Error(code=grpc.StatusCode.ABORTED.value[0], reason=v1.CONTEXT_CONFLICT, message=why)
                 raise ContendedError(attempts, ConflictError(conflict))
         for fold in self._kept:
-            fold.keep()
+            with fold.logged():
+                fold.keep()
         if self._as_of is not None:
             await check_kept(self._cluster, self._boundary, self._until)
         return found
@@ -152,14 +154,15 @@ class FactReader:
     async def _read_all(self, query: v1.Query, history: History) -> v1.ReadState:
         seen = self.first
         if page := await self._first_page(query, history):
-            seen = page.read_state
-            continues = history.mark.continues_in(seen)
-            if continues and not (self._add(history, map(event_of, page.events), seen) and page.has_more):
+            seen, events = page.read_state, [*map(event_of, page.events)]
+            continues = history.mark.continues_in(seen, events)
+            if continues and not (self._add(history, events, seen) and page.has_more):
                 return seen
             if not (continues and history.mark.origin):
                 history.clear()
-        while (view := await self._read_rest(query, history, seen)) is None:
-            history.clear()
+        async with history.shared() if isinstance(history, Folding) and self._kept else nullcontext():
+            while (view := await self._read_rest(query, history, seen)) is None:
+                history.clear()
         return view
 
     async def _first_page(self, query: v1.Query, history: History) -> v1.GetEventsResponse | None:
@@ -188,7 +191,7 @@ class FactReader:
         try:
             async with AsyncReader(self._cluster, request) as reader:
                 events, view = await reader._next_page(), reader._first_view or v1.ReadState()
-                if not history.mark.continues_in(view):
+                if not history.mark.continues_in(view, events):
                     return None
                 while events and self._add(history, events, view):
                     events = await reader._next_page()
@@ -198,17 +201,18 @@ class FactReader:
                 return None
             raise
 
-    def _add(self, history: History, events: Iterable[Event], view: v1.ReadState) -> bool:
+    def _add(self, history: History, events: list[Event], view: v1.ReadState) -> bool:
         """Tells whether all of them are within the position of the attempt."""
         head = min(_head(self.first or view), self._until)
         room = self._events_max - sum(len(other.events) for other in self._histories if other is not history)
-        for event in events:
-            if event.position > head:
-                return False
+        new = [event for event in events if history.mark.last < event.position <= head]
+        for event in new:
             history.add(event)
             if history.events and len(history.events) > room:
                 raise TooManyEventsError(self._events_max)
-        return True
+        if new:
+            history.mark.appended_ms = clock_ms_of(new[-1].appended_at)
+        return not events or events[-1].position <= head
 
 
 def _head(view: v1.ReadState) -> Position:

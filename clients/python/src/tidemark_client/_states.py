@@ -1,10 +1,12 @@
 """The cached states of a client's models, in two generations: what is not stored again is gone after two turns."""
 
 import asyncio
+import threading
 
 _GENERATION_BYTES = 32 << 20
 # A state may hold data that has been erased since, so it does not stay for long.
 _GENERATION_SECONDS = 300.0
+_STORE_CALLS_MAX = 16
 
 
 class States:
@@ -13,6 +15,11 @@ class States:
         self._old: dict[str, str] = {}
         self._young_bytes = 0
         self._has_timer = False
+        self.long_reads: dict[str, asyncio.Event] = {}
+        """By state: the end of the read that other commands wait for."""
+        self.paused_until: dict[str, float] = {}
+        """By model: when its silent store is asked again."""
+        self.store_calls = threading.Semaphore(_STORE_CALLS_MAX)
 
     def get(self, name: str) -> str:
         """Empty if there is none. Any thread may ask."""

@@ -45,6 +45,7 @@ class Work:
     """How often the event was delivered, this time included."""
     boundary: str = field(default="", kw_only=True, compare=False)
     group: str = field(default="", kw_only=True, compare=False)
+    _reactions: dict[tuple[str, str], object] = field(default_factory=dict, init=False, compare=False, repr=False)
 
     def key(self, step: str = "") -> str:
         """An idempotency key that is the same for every delivery of this event to this group.
@@ -53,6 +54,13 @@ class Work:
         """
         parts = "\0".join([self.boundary, self.group, str(self.event.position), step])
         return f"reaction:{hashlib.sha256(parts.encode()).hexdigest()[:32]}"
+
+    def _claim(self, boundary: str, step: str, reaction: object) -> None:
+        """For a reaction whose key has a result. Another one with that key would pass for a repeat."""
+        if self._reactions.setdefault((boundary, step), reaction) is not reaction:
+            raise ValueError(
+                f"two reactions to one event have the step {step!r} in {boundary}: give the second its own"
+            )
 
 
 class RetryAfter(Exception):

@@ -7,15 +7,21 @@ import sysconfig
 import tempfile
 import uuid
 from collections.abc import Iterable
+from contextlib import suppress
+from copy import deepcopy
 from dataclasses import dataclass
-from typing import Self, TypeVar
+from typing import Self, TypeVar, cast
 
 from tidemark_client import v1
+from tidemark_client._cached import CachedFacts
 from tidemark_client._client import Client
 from tidemark_client._decide import DecisionContext
 from tidemark_client._events import NewEvent, Record, add_event
+from tidemark_client._facts import Folded, Found
 from tidemark_client._json import from_json
 from tidemark_client._model import Command
+from tidemark_client._query import Query
+from tidemark_client._state_text import is_same
 from tidemark_client._typed import new_events
 
 __all__ = ["Fixture", "Outcome", "Server"]
@@ -106,7 +112,13 @@ class Fixture:
         return self
 
     def when(self, command: Command) -> "Outcome":
-        """Executes a command."""
+        """Executes a command, after it has asserted that each cached model gives the state of a plain fold."""
+        for facts in command._model._facts:
+            if isinstance(facts, CachedFacts) and (difference := self._difference(facts)):
+                raise AssertionError(
+                    f"the cached model {facts.cached.name} {difference}: give it a key for the arguments of its fold, "
+                    "and let the fold depend on nothing else"
+                )
         saved: list[NewEvent] = []
 
         def record(context: DecisionContext) -> list[NewEvent]:
@@ -118,6 +130,22 @@ class Fixture:
         except Exception as error:
             return Outcome([], error)
         return Outcome(saved, None)
+
+    def _difference(self, facts: CachedFacts) -> str:
+        found: list[Found] = []
+        # The command reports a fold that fails, and warns of a state that cannot be kept.
+        with suppress(Exception):
+            self.client.decide(self.boundary, [facts, Query(facts._criteria)], lambda seen: found.extend(seen.found))
+            plain, copied = deepcopy(facts.initial), deepcopy(facts.initial)
+            for event in found[1].events:
+                with suppress(Exception):
+                    copied = facts.decode(facts.encode(copied))
+                plain, copied = facts.evolve(plain, event), facts.evolve(copied, event)
+            facts.encode(plain)
+            for state in cast(Folded, found[0]).state, copied:
+                if not is_same(plain, state, {}):
+                    return f"gives {state!r}, but a plain fold {plain!r}"
+        return ""
 
 
 @dataclass(frozen=True)

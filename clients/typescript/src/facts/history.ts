@@ -1,7 +1,7 @@
 // What has been read of one query, and the signs that it is stale (ADR 048).
 
 import type { Event } from "../events.js";
-import { NOTHING, positionOf, START } from "../position.js";
+import { NOTHING, Position, positionOf, START } from "../position.js";
 import type * as v1 from "../v1/index.js";
 
 /** Which matches were read. */
@@ -13,7 +13,14 @@ export class Mark {
     public first = NOTHING,
     public last = NOTHING,
     public expiresMs = Infinity,
+    /** Of the last match, because a node that has lost it may assign its position again. 0 in older snapshots. */
+    public appendedMs = 0,
   ) {}
+
+  /** The next read begins after it. It gets the last match again, which shows that the node still has that. */
+  get after(): Position {
+    return this.last.equals(NOTHING) ? this.through : new Position(this.last.commit, this.last.prepare - 1n);
+  }
 
   /** Whether one of the matches has expired or was removed. */
   hasLostEvents({ removedTo, clockMs }: v1.ReadState): boolean {
@@ -21,13 +28,15 @@ export class Mark {
     return isCut || this.expiresMs <= Number(clockMs);
   }
 
-  /** Goes on in `view`, unless that shows other matches up to here. */
-  continuesIn(view: v1.ReadState): boolean {
+  /** Goes on with the next read, unless that shows other matches up to here. */
+  continuesIn(view: v1.ReadState, [event]: Event[]): boolean {
     const origin = view.clusterDigest === undefined ? "" : `${view.clusterDigest}.${view.incarnation}.${view.erasedId}`;
     if (this.origin === "") {
       this.origin = origin;
       return true;
     }
+    const hasLast = event?.position.equals(this.last) && [0, event.appendedAt.getTime()].includes(this.appendedMs);
+    if (!hasLast && !this.last.equals(NOTHING)) return false;
     return (
       this.origin === origin && this.through.compare(positionOf(view.headPosition)) <= 0 && !this.hasLostEvents(view)
     );
@@ -48,8 +57,9 @@ export class History {
   async add(events: Event[]): Promise<void> {
     const { mark } = this;
     if (mark.first.equals(NOTHING)) mark.first = events[0]?.position ?? NOTHING;
-    for (const { position, expiresAt } of events) {
+    for (const { position, appendedAt, expiresAt } of events) {
       mark.through = mark.last = position;
+      mark.appendedMs = appendedAt.getTime();
       if (expiresAt) mark.expiresMs = Math.min(mark.expiresMs, expiresAt.getTime());
     }
     await this.take(events);

@@ -53,10 +53,9 @@ export class FactReader {
     /** For a past state, which bypasses the cache. */
     private readonly asOf?: Position,
   ) {
-    const { boundary, cluster } = reading;
     this.parts = all.map((facts) => ({
       facts,
-      history: facts instanceof CachedFacts ? new Folding(facts, boundary, cluster.states) : new History(),
+      history: facts instanceof CachedFacts ? new Folding(facts, reading) : new History(),
     }));
   }
 
@@ -126,7 +125,7 @@ export class FactReader {
     const request = encode(v1.GetEventsRequestSchema, {
       boundary: this.reading.boundary,
       query: queryMessage(query),
-      fromPosition: positionMessage(following(history.mark.through)),
+      fromPosition: positionMessage(following(history.mark.after)),
       count: FEW_EVENTS,
       consistency: asFreshAs(seen),
     });
@@ -134,26 +133,29 @@ export class FactReader {
     if (small?.case === "page") {
       const { batch, nextPosition, readState = NO_VIEW } = small.value;
       seen = readState;
-      const continues = history.mark.continuesIn(seen);
-      if (continues && !((await this.add(history, batch?.events.map(eventOf) ?? [], seen)) && nextPosition))
-        return seen;
+      const events = batch?.events.map(eventOf) ?? [];
+      const continues = history.mark.continuesIn(seen, events);
+      if (continues && !((await this.add(history, events, seen)) && nextPosition)) return seen;
       if (!continues || history.mark.origin === "") history.clear();
     }
-    for (; ; history.clear()) {
-      const view = await this.readRest(query, history, seen);
-      if (view) return view;
-    }
+    const readLong = async () => {
+      for (; ; history.clear()) {
+        const view = await this.readRest(query, history, seen);
+        if (view) return view;
+      }
+    };
+    return history instanceof Folding && !this.asOf ? history.shared(readLong) : readLong();
   }
 
   /** Gives nothing if the history is stale. */
   private async readRest(query: QueryLike, history: History, seen?: v1.ReadState): Promise<v1.ReadState | undefined> {
     const { cluster, boundary, options, bond } = this.reading;
-    const { origin, through } = history.mark;
-    const reader = new Reader(cluster, boundary, query, { ...options, after: through }, bond, asFreshAs(seen));
+    const { origin, after } = history.mark;
+    const reader = new Reader(cluster, boundary, query, { ...options, after }, bond, asFreshAs(seen));
     let view: v1.ReadState | undefined;
     try {
       for await (const events of reader.pages()) {
-        if (!view && !history.mark.continuesIn(reader.view ?? NO_VIEW)) return undefined;
+        if (!view && !history.mark.continuesIn(reader.view ?? NO_VIEW, events)) return undefined;
         view = reader.view ?? NO_VIEW;
         if (!(await this.add(history, events, view))) break;
       }
@@ -168,7 +170,7 @@ export class FactReader {
   /** Tells whether all of them are within the position of the attempt. */
   private async add(history: History, events: Event[], view: v1.ReadState): Promise<boolean> {
     const within = events.filter(({ position }) => isWithin(position, this.first ?? view) && !this.isTooLate(position));
-    await history.add(within);
+    await history.add(within.filter(({ position }) => position.compare(history.mark.last) > 0));
     const held = this.parts.reduce((sum, part) => sum + part.history.events.length, 0);
     if (history.events.length > 0 && held > this.eventsMax) throw new TooManyEventsError(this.eventsMax);
     return within.length === events.length;

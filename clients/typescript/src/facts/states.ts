@@ -5,6 +5,10 @@ const GENERATION_BYTES = 32 << 20;
 const GENERATION_MS = 300_000;
 
 export class States {
+  /** By state: the end of the read that other commands wait for. */
+  readonly longReads = new Map<string, Promise<unknown>>();
+  /** By model: when its silent store is asked again. */
+  readonly pausedUntil = new Map<string, number>();
   private young = new Map<string, string>();
   private old = new Map<string, string>();
   private youngBytes = 0;

@@ -10,14 +10,16 @@ import static java.util.Objects.requireNonNull;
 public final class Cached<S> {
   final String name;
   final int version;
+  final String key;
   final Class<S> type;
 
   /** May be null. */
   final Store<?> store;
 
-  private Cached(String name, int version, Class<S> type, Store<?> store) {
+  private Cached(String name, int version, String key, Class<S> type, Store<?> store) {
     this.name = requireNonNull(name);
     this.version = version;
+    this.key = requireNonNull(key);
     this.type = requireNonNull(type);
     this.store = store;
   }
@@ -28,7 +30,7 @@ public final class Cached<S> {
    * their elements.
    */
   public static <S> Cached<S> of(String name, int version, Class<S> type) {
-    return new Cached<>(name, version, type, null);
+    return new Cached<>(name, version, "", type, null);
   }
 
   /**
@@ -36,6 +38,14 @@ public final class Cached<S> {
    * only logged.
    */
   public Cached<S> withSnapshots(Store<?> snapshots) {
-    return new Cached<>(name, version, type, requireNonNull(snapshots));
+    return new Cached<>(name, version, key, type, requireNonNull(snapshots));
+  }
+
+  /**
+   * A copy whose key stands for the arguments that the fold uses and the selection lacks, such as a
+   * currency.
+   */
+  public Cached<S> withKey(String arguments) {
+    return new Cached<>(name, version, arguments, type, store);
   }
 }

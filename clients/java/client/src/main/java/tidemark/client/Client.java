@@ -284,6 +284,14 @@ public final class Client implements AutoCloseable {
     return state(boundary, model, new AsOf(calls, boundary).positionAt(asOf));
   }
 
+  /**
+   * As {@link #state(String, Model, Position)}, just after an append, when its scheduled events had
+   * not happened yet.
+   */
+  public <S> S state(String boundary, Model<S> model, Written asOf) {
+    return state(boundary, model, new AsOf(calls, boundary).endOf(asOf));
+  }
+
   /** Follows the events of a boundary: stored ones, and then new ones as they happen. */
   public Subscription subscribe(String boundary, Consumer<SubscribeOptions> options) {
     return new Subscription(
@@ -318,13 +326,24 @@ public final class Client implements AutoCloseable {
    * <p>An event that is delivered again takes effect once, as long as the boundary keeps the key:
    * 24 hours by default.
    */
-  @SuppressWarnings("try")
   public Worker.Handler reaction(String boundary, Function<Event, Optional<Command>> react) {
+    return reaction(boundary, "", react);
+  }
+
+  /**
+   * For a handler that runs several reactions to one event in one boundary. Each needs its own
+   * step, or else the second fails.
+   */
+  @SuppressWarnings("try")
+  public Worker.Handler reaction(
+      String boundary, String step, Function<Event, Optional<Command>> react) {
     return work -> {
       try (var scope = work.asCause().open()) {
         react
             .apply(work.event())
-            .ifPresent(command -> execute(boundary, command, options -> options.key(work.key())));
+            .map(command -> execute(boundary, command, options -> options.key(work.key(step))))
+            .flatMap(Decided::written)
+            .ifPresent(written -> work.claim(boundary, step, react));
       }
     };
   }

@@ -1,7 +1,9 @@
 package tidemark.client;
 
 import java.util.ArrayList;
+import java.util.Iterator;
 import java.util.List;
+import java.util.function.Supplier;
 import tidemark.v1.ReadState;
 
 /**
@@ -22,6 +24,12 @@ class FactHistory {
   Position last;
   long expiresMs;
 
+  /**
+   * Of the last match, because a node that has lost it may assign its position again. 0 in older
+   * snapshots.
+   */
+  long appendedMs;
+
   FactHistory(Facts facts) {
     this.facts = facts;
   }
@@ -31,6 +39,18 @@ class FactHistory {
 
   /** Comes after its last one. */
   void keep() {}
+
+  /** Makes a long read. */
+  ReadState shared(Supplier<ReadState> read) {
+    return read.get();
+  }
+
+  /** The last match is read again, which shows that the node still has it. */
+  final ReadOptions next() {
+    return last.equals(Position.NOTHING)
+        ? new ReadOptions().after(through)
+        : new ReadOptions().from(last);
+  }
 
   void clear() {
     origin = "";
@@ -45,6 +65,7 @@ class FactHistory {
   final void add(Event event) {
     last = event.position();
     through = last;
+    appendedMs = event.appendedAt().toEpochMilli();
     first = first.equals(Position.NOTHING) ? last : first;
     event.expiresAt().ifPresent(at -> expiresMs = Math.min(expiresMs, at.toEpochMilli()));
     take(event);
@@ -67,8 +88,11 @@ class FactHistory {
     return isCut || expiresMs <= view.getClockMs();
   }
 
-  /** Goes on in {@code view}, unless that shows other matches up to here. */
-  final boolean continuesIn(ReadState view) {
+  /**
+   * Goes on with a read from {@link #next}, unless that shows other matches up to here. It takes
+   * the repeated match from {@code read}.
+   */
+  final boolean continuesIn(ReadState view, Iterator<Event> read) {
     String ofView =
         view.hasClusterDigest()
             ? view.getClusterDigest() + "." + view.getIncarnation() + "." + view.getErasedId()
@@ -77,7 +101,15 @@ class FactHistory {
       origin = ofView;
       return true;
     }
-    return origin.equals(ofView) && isWithin(through, view) && !hasLostEvents(view);
+    return origin.equals(ofView)
+        && isWithin(through, view)
+        && !hasLostEvents(view)
+        && (last.equals(Position.NOTHING) || (read.hasNext() && isLast(read.next())));
+  }
+
+  private boolean isLast(Event event) {
+    return event.position().equals(last)
+        && (appendedMs == 0 || appendedMs == event.appendedAt().toEpochMilli());
   }
 
   static boolean isWithin(Position position, ReadState view) {

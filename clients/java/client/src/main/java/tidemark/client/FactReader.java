@@ -5,6 +5,7 @@ import static tidemark.client.Time.now;
 import io.grpc.Status;
 import java.util.ArrayList;
 import java.util.Comparator;
+import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -57,7 +58,7 @@ final class FactReader {
     for (Facts each : facts) {
       histories.add(
           each instanceof Folding.Definition<?> cached
-              ? new Folding<>(cached, boundary, calls.cluster().states)
+              ? new Folding<>(cached, boundary, calls)
               : new FactHistory(each));
     }
   }
@@ -225,8 +226,8 @@ final class FactReader {
     if (small.hasPage()) {
       EventPage page = small.getPage();
       seen = page.getReadState();
-      boolean continues = history.continuesIn(seen);
-      List<Event> events = page.getBatch().getEventsList().stream().map(Event::of).toList();
+      Iterator<Event> events = page.getBatch().getEventsList().stream().map(Event::of).iterator();
+      boolean continues = history.continuesIn(seen, events);
       if (continues && !(add(history, events, seen) && page.hasNextPosition())) {
         return seen;
       }
@@ -234,12 +235,19 @@ final class FactReader {
         history.clear();
       }
     }
+    ReadState freshest = seen;
+    return asOf == null
+        ? history.shared(() -> readLong(history, freshest))
+        : readLong(history, seen);
+  }
+
+  private ReadState readLong(FactHistory history, ReadState seen) {
     for (; ; history.clear()) {
       boolean continues = !history.origin.isEmpty();
       try (var reader =
           new EventReader(calls, bond, restOf(history).setConsistency(asFreshAs(seen)))) {
-        if (history.continuesIn(reader.view())) {
-          add(history, reader, reader.view());
+        if (history.continuesIn(reader.view(), reader.iterator())) {
+          add(history, reader.iterator(), reader.view());
           return reader.view();
         }
       } catch (ApiException e) {
@@ -252,16 +260,14 @@ final class FactReader {
   }
 
   private ReadEventsRequest.Builder restOf(FactHistory history) {
-    return new ReadOptions()
-        .after(history.through)
-        .request(boundary)
-        .setQuery(Latest.queryOf(history.facts).toMessage());
+    return history.next().request(boundary).setQuery(Latest.queryOf(history.facts).toMessage());
   }
 
   /** Tells whether all events are within the position of the attempt. */
-  private boolean add(FactHistory history, Iterable<Event> events, ReadState view) {
+  private boolean add(FactHistory history, Iterator<Event> events, ReadState view) {
     int room = eventsMax - histories.stream().mapToInt(each -> each.events.size()).sum();
-    for (Event event : events) {
+    while (events.hasNext()) {
+      Event event = events.next();
       if (!FactHistory.isWithin(event.position(), first == null ? view : first)
           || isTooLate(event.position())) {
         return false;

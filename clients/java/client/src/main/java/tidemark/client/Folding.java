@@ -3,11 +3,16 @@ package tidemark.client;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static tidemark.client.Log.LOG;
 
+import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.AbstractList;
 import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CountDownLatch;
 import java.util.function.BiFunction;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
+import tidemark.v1.ReadState;
 
 /**
  * The fold of a cached model for one command. Each attempt begins with the record, because rules
@@ -31,6 +36,47 @@ final class Folding<S> extends FactHistory {
         state = evolve.apply(state, event);
       }
       return state;
+    }
+
+    S decode(String text) throws IOException {
+      return json.mapper.readValue(text, cached.type);
+    }
+
+    /** Throws unless the text gives a faithful copy. */
+    String encode(S state) throws IOException {
+      String text = json.mapper.writeValueAsString(state);
+      if (!ExactCopy.is(state, decode(text))) {
+        throw new IOException(
+            "it would be read back with another value: declare its exact types, and reach no"
+                + " mutable object on two paths");
+      }
+      return text;
+    }
+
+    /** It takes what was read for these facts, and for their plain query. */
+    Optional<String> difference(List<Found> found) {
+      S plain = stateOf(found.get(1).events());
+      S copied = initial.get();
+      for (Event event : found.get(1).events()) {
+        copied = evolve.apply(copyOf(copied).orElse(copied), event);
+      }
+      // A state that cannot be kept may not be comparable either.
+      Optional<S> wanted = copyOf(plain);
+      return Stream.of(stateOf(found.get(0).events()), copied)
+          .filter(state -> wanted.isPresent() && !ExactCopy.is(state, wanted.get()))
+          .map(
+              state ->
+                  "the cached model %s gives %s, but a plain fold %s"
+                      .formatted(cached.name, state, plain))
+          .findFirst();
+    }
+
+    private Optional<S> copyOf(S state) {
+      try {
+        return Optional.ofNullable(decode(encode(state)));
+      } catch (IOException e) {
+        return Optional.empty();
+      }
     }
   }
 
@@ -56,84 +102,122 @@ final class Folding<S> extends FactHistory {
   private final Definition<S> model;
   private final Cached<S> cached;
   private final String boundary;
+  private final Calls calls;
   private final States states;
 
   /** Null if the initial state cannot be written. */
-  private String name;
+  private Snapshot snapshot;
 
   private S state;
   private long unsaved;
-  private boolean hadRecord;
+  private String record = "";
+  private boolean isDue;
   private boolean wasStale;
 
-  Folding(Definition<S> model, String boundary, States states) {
+  Folding(Definition<S> model, String boundary, Calls calls) {
     super(model);
     this.model = model;
     this.boundary = boundary;
-    this.states = states;
+    this.calls = calls;
+    states = calls.cluster().states;
     cached = model.cached;
   }
 
   @Override
   void resume() {
     origin = "";
-    wasStale = false;
+    isDue = false;
     try {
       String start = "java " + boundary + " " + model.json.stableText(model.initial.get());
-      String hash = Sha256.hex(start.getBytes(UTF_8), model.query.toMessage().toByteArray());
-      name = "model:" + cached.name + ":" + hash.substring(0, 32);
-      String record = states.get(name);
-      record = record.isEmpty() && cached.store != null ? cached.store.checkpoint(name) : record;
-      hadRecord = !record.isEmpty();
-      String[] parts = record.split(" ", 8);
-      if (parts.length == 8 && parts[0].equals(String.valueOf(cached.version))) {
-        through = Position.parse(parts[2]);
-        first = Position.parse(parts[3]);
-        last = Position.parse(parts[4]);
-        expiresMs = Long.parseLong(parts[5]);
-        unsaved = Long.parseLong(parts[6]);
-        state = model.json.mapper.readValue(parts[7], cached.type);
-        origin = parts[1];
+      String key = cached.key.isEmpty() ? "" : "\0" + cached.key;
+      String hash =
+          Sha256.hex(
+              start.getBytes(UTF_8), model.query.toMessage().toByteArray(), key.getBytes(UTF_8));
+      snapshot = new Snapshot(calls, cached, "model:" + cached.name + ":" + hash.substring(0, 32));
+      String kept = states.get(snapshot.name());
+      adopt(kept.isEmpty() ? snapshot.load() : kept);
+    } catch (Exception e) {
+      warn(e);
+    }
+  }
+
+  /** One command makes it, and the others go on from its result. */
+  @Override
+  ReadState shared(Supplier<ReadState> read) {
+    if (snapshot == null) {
+      return read.get();
+    }
+    var own = new CountDownLatch(1);
+    try {
+      follow(states.longReads.putIfAbsent(snapshot.name(), own));
+      ReadState view = read.get();
+      try {
+        remember();
+      } catch (IOException | RuntimeException e) {
+        // The end of the attempt logs it.
+      }
+      return view;
+    } finally {
+      states.longReads.remove(snapshot.name(), own);
+      own.countDown();
+    }
+  }
+
+  @Override
+  void keep() {
+    try {
+      if (remember() && (isDue || wasStale)) {
+        snapshot.save(record, isDue);
       }
     } catch (Exception e) {
       warn(e);
     }
   }
 
-  @Override
-  void keep() {
-    if (origin.isEmpty() || name == null) {
-      return;
-    }
+  private void follow(CountDownLatch leading) {
     try {
-      String json = model.json.mapper.writeValueAsString(state);
-      if (!ExactCopy.is(state, model.json.mapper.readValue(json, cached.type))) {
-        throw new IllegalArgumentException(
-            "it would be read back with another value: declare its exact types");
+      if (leading != null) {
+        leading.await();
       }
-      boolean isDue = unsaved >= SNAPSHOT_EVENTS;
-      String record =
-          "%s %s %s %s %s %s %s %s"
-              .formatted(
-                  cached.version,
-                  origin,
-                  through,
-                  first,
-                  last,
-                  expiresMs,
-                  isDue ? 0 : unsaved,
-                  json);
-      states.put(name, record);
-      // A stale snapshot may hold erased data.
-      if (cached.store != null && (isDue || wasStale)) {
-        String stored = cached.store.checkpoint(name);
-        if (isDue || !stored.isEmpty()) {
-          cached.store.advance(name, stored, record, transaction -> {});
-        }
+      String kept = states.get(snapshot.name());
+      if (!kept.isEmpty() && !kept.equals(record)) {
+        adopt(kept);
       }
-    } catch (Exception e) {
+    } catch (IOException | InterruptedException e) {
       warn(e);
     }
+  }
+
+  private void adopt(String text) throws IOException {
+    record = text;
+    wasStale = false;
+    String[] parts = record.split(" ", 8);
+    if (parts.length == 8) {
+      String[] end = parts[4].split("@", 2);
+      state = model.decode(parts[7]);
+      through = Position.parse(parts[2]);
+      first = Position.parse(parts[3]);
+      last = Position.parse(end[0]);
+      appendedMs = end.length == 2 ? Long.parseLong(end[1]) : 0;
+      expiresMs = Long.parseLong(parts[5]);
+      unsaved = Long.parseLong(parts[6]);
+      origin = parts[1];
+    }
+  }
+
+  private boolean remember() throws IOException {
+    if (origin.isEmpty() || snapshot == null) {
+      return false;
+    }
+    String json = model.encode(state);
+    if (unsaved >= SNAPSHOT_EVENTS) {
+      unsaved = 0;
+      isDue = true;
+    }
+    String read = "%s %s %s %s@%s".formatted(origin, through, first, last, appendedMs);
+    record = "%s %s %s %s %s".formatted(cached.version, read, expiresMs, unsaved, json);
+    states.put(snapshot.name(), record);
+    return true;
   }
 
   @Override
@@ -141,7 +225,7 @@ final class Folding<S> extends FactHistory {
     super.clear();
     state = model.initial.get();
     unsaved = 0;
-    wasStale = hadRecord;
+    wasStale = !record.isEmpty();
   }
 
   @Override

@@ -2,6 +2,9 @@ package tidemark.client;
 
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
 
 /**
  * The cached states of a client's models, in two generations: what is not stored again is gone
@@ -12,6 +15,16 @@ final class States {
 
   /** A state may hold data that has been erased since, so it does not stay for long. */
   private static final long GENERATION_MS = 300_000;
+
+  private static final int STORE_CALLS_MAX = 16;
+
+  /** By state: the end of the read that other commands wait for. */
+  final Map<String, CountDownLatch> longReads = new ConcurrentHashMap<>();
+
+  /** By model: when its silent store is asked again. */
+  final Map<String, Long> pausedUntil = new ConcurrentHashMap<>();
+
+  final Semaphore storeCalls = new Semaphore(STORE_CALLS_MAX);
 
   private final Loop loop;
   private Map<String, String> young = new HashMap<>();

@@ -2,6 +2,10 @@ package tidemark.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+
 /**
  * An event for a handler.
  *
@@ -9,7 +13,11 @@ import static java.nio.charset.StandardCharsets.UTF_8;
  * @param attempt how often it was delivered, this time included
  */
 public record Work(Event event, int attempt) {
-  record Source(String boundary, String group) {}
+  record Source(String boundary, String group, Map<List<String>, Object> reactions) {
+    Source(String boundary, String group) {
+      this(boundary, group, new ConcurrentHashMap<>());
+    }
+  }
 
   /**
    * An idempotency key that is the same for every delivery of the event to its group.
@@ -25,6 +33,18 @@ public record Work(Event event, int attempt) {
     String parts =
         String.join("\0", source().boundary, source().group, event.position().toString(), step);
     return "reaction:" + Sha256.hex(parts.getBytes(UTF_8)).substring(0, 32);
+  }
+
+  /** For a reaction whose key has a result. Another one with that key would pass for a repeat. */
+  void claim(String boundary, String step, Object reaction) {
+    if (!source()
+        .reactions
+        .computeIfAbsent(List.of(boundary, step), free -> reaction)
+        .equals(reaction)) {
+      throw new IllegalStateException(
+          "two reactions to one event have the step \"%s\" in %s: give the second its own"
+              .formatted(step, boundary));
+    }
   }
 
   RequestContext asCause() {

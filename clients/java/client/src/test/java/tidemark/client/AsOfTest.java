@@ -43,6 +43,25 @@ class AsOfTest extends Support {
   }
 
   @Test
+  void theResultOfAnAppendGivesTheStateJustAfterIt() {
+    NewEvent now = TYPES.encode(new Counted(1));
+    NewEvent later = now.withDelay(Duration.ofHours(1));
+    List<Written> results =
+        List.of(
+            client.save(boundary, now, later),
+            client.save(boundary, later, now, later),
+            client.save(boundary, later.withFireIf(Observation.none(ALL))),
+            client.save(boundary, later),
+            client.save(boundary, now));
+    client.schedule(boundary).cancel(results.get(0).position());
+    assertEquals(
+        List.of(1, 2, 2, 2, 3),
+        results.stream().map(one -> client.state(boundary, SUM, one)).toList());
+    client.schedule(boundary).cancel(results.get(3).position());
+    assertInvalid("gone or were moved", () -> client.state(boundary, SUM, results.get(3)));
+  }
+
+  @Test
   void aPastStateEndsWithinALongHistory() {
     client.save(boundary, Collections.nCopies(300, TYPES.encode(new Counted(1))), save -> {});
     assertEquals(

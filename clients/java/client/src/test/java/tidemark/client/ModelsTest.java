@@ -2,14 +2,19 @@ package tidemark.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.IntUnaryOperator;
 import java.util.function.Supplier;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -49,8 +54,16 @@ class ModelsTest extends Support {
   @Test
   void aStateIsCachedForItsInitialValueAndOnlyIfItComesBackTheSame(Fixture hotel) {
     hotel.client().execute(hotel.boundary(), book("r1", "g1"));
+    List<String> fixed = List.of("x");
+    List<String> open = new ArrayList<>(fixed);
     List<Map<String, Object>> states =
-        List.of(Map.of("a", 1), Map.of("b", List.of("x")), Map.of("c", 1L), new TreeMap<>());
+        List.of(
+            Map.of("a", 1),
+            Map.of("b", fixed, "c", fixed, "d", open),
+            Map.of("c", 1L),
+            new TreeMap<>(),
+            Map.of("d", open, "e", open),
+            Map.of("f", open, "g", Collections.unmodifiableList(open)));
     var folded = new AtomicInteger();
     for (var guests : states) {
       var model =
@@ -67,6 +80,58 @@ class ModelsTest extends Support {
       assertEquals(guests, hotel.client().state(hotel.boundary(), model).guests());
       assertEquals(states.indexOf(guests) < 2 ? 1 : 2, folded.getAndSet(0), guests::toString);
     }
+  }
+
+  private static Model<Integer> counting(Cached<Integer> cached, IntUnaryOperator step) {
+    return TYPES.select(Booked.class).foldCached(cached, () -> 0, (n, event) -> step.applyAsInt(n));
+  }
+
+  @Test
+  void concurrentCommandsFoldAHistoryOnceAndGiveASilentStoreUp(Fixture hotel) throws Exception {
+    var asked = new AtomicInteger();
+    var folded = new AtomicInteger();
+    var silent =
+        new Store<Void>() {
+          @Override
+          public String checkpoint(String name) throws InterruptedException {
+            asked.incrementAndGet();
+            Thread.sleep(Long.MAX_VALUE);
+            return "";
+          }
+
+          @Override
+          public boolean advance(String name, String expected, String next, Change<Void> change) {
+            return false;
+          }
+        };
+    var model =
+        counting(
+            Cached.of("m", 1, Integer.class).withSnapshots(silent),
+            n -> {
+              folded.incrementAndGet();
+              return n + 1;
+            });
+    hotel.given(
+        Collections.nCopies(1000, TYPES.encode(new Booked("r", "g"))).toArray(NewEvent[]::new));
+    Client client = hotel.client().withTimeout(Duration.ofSeconds(5));
+    var states =
+        IntStream.range(0, 3)
+            .mapToObj(n -> inBackground(() -> client.state(hotel.boundary(), model)))
+            .toList();
+    for (Future<Integer> state : states) {
+      assertEquals(1000, state.get());
+    }
+    assertTrue(folded.get() < 2000 && asked.get() <= 3, folded + " " + asked);
+  }
+
+  @Test
+  void aScenarioFailsIfTheCacheChangesAState(Fixture hotel) {
+    var cached = Cached.of("m", 1, Integer.class);
+    hotel.given(TYPES.encode(new Booked("r", "g")));
+    hotel.when(counting(cached, n -> n + 1).decide(n -> List.of())).thenSaves();
+    hotel.when(counting(cached.withKey("2"), n -> n + 2).decide(n -> List.of())).thenSaves();
+    var keyless = hotel.when(counting(cached, n -> n + 3).decide(n -> List.of()));
+    assertFails(AssertionError.class, "gives 1, but a plain fold 3", keyless::thenSaves);
   }
 
   @Test

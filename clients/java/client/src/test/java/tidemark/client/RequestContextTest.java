@@ -170,6 +170,22 @@ class RequestContextTest extends Support {
     assertEquals(List.of(request("r").withCausationId(boundary + ":" + cause)), contextsIn(target));
   }
 
+  @Test
+  void aSecondReactionToAnEventNeedsAStep() throws Exception {
+    var ship = client.reaction(boundary, event -> Optional.of(append(1, () -> {})));
+    var lost = client.reaction(boundary, event -> Optional.of(append(2, () -> {})));
+    var bill = client.reaction(boundary, "bill", event -> Optional.of(append(3, () -> {})));
+    for (int attempt = 1; attempt <= 2; attempt++) {
+      var source = new Work.Source(boundary, "g");
+      var work = new Work(new Event(tidemark.v1.Event.getDefaultInstance(), source), attempt);
+      ship.handle(work);
+      ship.handle(work);
+      assertFails(IllegalStateException.class, "two reactions", () -> lost.handle(work));
+      bill.handle(work);
+    }
+    assertEquals(2, contextsIn(boundary).size());
+  }
+
   private List<RequestContext> contextsIn(String name) {
     return client.read(name).toList().stream().map(RequestContext::of).toList();
   }

@@ -2,6 +2,7 @@ package tidemark.client.testing;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.fail;
 
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.ObjectMapper;
@@ -85,7 +86,10 @@ public final class Fixture implements AutoCloseable {
     return this;
   }
 
-  /** Names the command of a scenario. An assertion of the result executes it. */
+  /**
+   * Names the command of a scenario. An assertion of the result executes it. It first asserts that
+   * each cached model gives the state of a plain fold.
+   */
   @CheckReturnValue
   public Outcome when(Command command) {
     return new Outcome(command);
@@ -108,6 +112,7 @@ public final class Fixture implements AutoCloseable {
 
     /** Asserts that exactly these events are saved. Their ids and metadata are ignored. */
     public void thenSaves(NewEvent... events) {
+      checkCache();
       execute();
       assertEquals(
           Stream.of(events).map(Compared::of).toList(), saved.stream().map(Compared::of).toList());
@@ -115,7 +120,18 @@ public final class Fixture implements AutoCloseable {
 
     /** Asserts that the command throws an exception of this class, and returns it. */
     public <X extends Throwable> X thenThrows(Class<X> type) {
+      checkCache();
       return assertThrows(type, this::execute);
+    }
+
+    private void checkCache() {
+      String advice =
+          ": give it a key for the arguments of its fold, and let the fold depend on nothing else";
+      try {
+        command.cacheDifference(client, boundary).ifPresent(how -> fail(how + advice));
+      } catch (RuntimeException e) {
+        // The command fails in the same way.
+      }
     }
 
     private void execute() {
