@@ -9,7 +9,7 @@ root=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark/cargo-$1-$version
 PATH=$PATH:$root/bin
 
 if ! command -v "cargo-$1" >/dev/null && command -v micromamba >/dev/null; then
-    micromamba create --quiet --yes --prefix "$root" --override-channels --channel conda-forge "cargo-$1=$version" >&2 || rm -rf "$root"
+    "$(dirname "$0")/conda-packages.sh" "${root##*/}" "cargo-$1=$version" >/dev/null || rm -rf "$root"
 fi
 if ! command -v "cargo-$1" >/dev/null && [ "$1" = deny ]; then
     # It runs for seconds, so optimising it would cost more time than it ever saves.
