@@ -211,7 +211,7 @@ impl Printer {
                     Err(error) => break Err(self.group.explain(error)),
                 },
             };
-            if let Err(error) = self.output.line(ndjson(&delivery.event)) {
+            if let Err(error) = self.output.record(ndjson(&delivery.event)) {
                 unprinted = Some(delivery);
                 break Err(error);
             }

@@ -56,10 +56,10 @@ fn describe(examined: &Examination, output: &Output) -> Result<(), CliError> {
     }
     let problems = examined.problems();
     for problem in &problems {
-        output.line(output.paint(Tone::Bad, &format!("problem: {problem}")))?;
+        output.line_in(Tone::Bad, &format!("problem: {problem}"))?;
     }
     if problems.is_empty() {
-        output.line(output.paint(Tone::Good, "nothing is wrong here"))?;
+        output.line_in(Tone::Good, "nothing is wrong here")?;
     }
     Ok(())
 }

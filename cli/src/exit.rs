@@ -7,7 +7,7 @@ use std::{
 
 use tidemark_client::Error;
 use tidemark_local_cluster::ProcessError;
-use tidemark_proto::ApiError;
+use tidemark_proto::{ApiError, text::invisible::for_terminal};
 use tidemark_server::{certificate_authority::CertificateError, config::ConfigError, node::RestoreError};
 
 use crate::{api::is_unavailable_or_unknown, boundary::valid_name, index::create_command};
@@ -310,7 +310,10 @@ impl CliError {
         match self {
             Self::Output(source) if source.kind() == std::io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
             _ => {
-                tidemark_server::telemetry::logging::finish(&format!("tidemark: {self}\n"), REASON_TIMEOUT);
+                tidemark_server::telemetry::logging::finish(
+                    &for_terminal(&format!("tidemark: {self}\n")),
+                    REASON_TIMEOUT,
+                );
                 ExitCode::from(self.code())
             }
         }

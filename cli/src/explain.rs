@@ -81,14 +81,14 @@ pub async fn run(client: &Client, mut args: ExplainArgs, output: Output) -> Resu
     let keys = grouped(plan.keys_examined);
     if plan.budget_exceeded {
         let text = format!("the search ended at the scan budget, after {keys} keys");
-        output.line(output.paint(Tone::Bad, &text))?;
+        output.line_in(Tone::Bad, &text)?;
     } else {
         output.line(format!("latest match: {latest}, after {keys} keys"))?;
     }
     if !plan.advised_fields.is_empty() && plan.schema_warning.is_empty() {
         let text =
             format!("it would be faster with: {}", create_command(&args.boundary, &plan.advised_fields));
-        output.line(output.paint(Tone::Warning, &text))?;
+        output.line_in(Tone::Warning, &text)?;
     }
     Ok(())
 }

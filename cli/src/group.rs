@@ -411,7 +411,7 @@ fn show(group: &Group, output: Output) -> Result<(), CliError> {
     table.print(&output)?;
     output.line("")?;
     if group.consumers.is_empty() {
-        return output.line(output.paint(Tone::Warning, "nobody is connected"));
+        return output.line_in(Tone::Warning, "nobody is connected");
     }
     let mut table = Table::new(["consumer", "node", "in flight"]).numeric([1, 2]);
     for consumer in &group.consumers {
@@ -422,7 +422,7 @@ fn show(group: &Group, output: Output) -> Result<(), CliError> {
         ]);
     }
     table.print(&output)?;
-    groups::differences(group).try_for_each(|text| output.line(output.paint(Tone::Warning, text)))
+    groups::differences(group).try_for_each(|text| output.line_in(Tone::Warning, text))
 }
 
 fn parked_row(parked: &ParkedEvent) -> [String; 6] {
@@ -446,7 +446,7 @@ fn replayed(answer: ReplayParkedResponse, output: Output) -> Result<(), CliError
     output.line(format!("{} to be delivered again", counted(answer.replayed, "event")))?;
     let Some(next) = next else { return Ok(()) };
     let text = format!("there is no room for more until some are settled: go on with --from {next}");
-    output.line(output.paint(Tone::Warning, &text))
+    output.line_in(Tone::Warning, &text)
 }
 
 fn definition(group: &Group) -> GroupDefinition {

@@ -254,7 +254,7 @@ fn print(
     } else if args.format == Format::Table && !events.is_empty() && output.form() == Form::Human {
         print_table(events, with_headings, output)
     } else {
-        events.iter().try_for_each(|event| output.line(ndjson(event)))
+        events.iter().try_for_each(|event| output.record(ndjson(event)))
     }
 }
 

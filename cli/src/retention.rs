@@ -143,7 +143,7 @@ pub async fn change(client: &Client, args: ChangeArgs, output: Output) -> Result
 
 fn dry_run(preview: &RetentionPreview, wanted: Option<Retention>) -> String {
     let mut lines = vec![format!(
-        "nothing was changed. With --yes, {} would be removed now, except those that are held",
+        "nothing was changed. With --yes, {} would be removed now, or once nothing holds them",
         retention::removal(preview)
     )];
     if let Some(wanted) = wanted {
@@ -173,10 +173,11 @@ pub fn report(
 }
 
 pub(crate) fn preview_json(preview: &RetentionPreview) -> Value {
-    let RetentionPreview { events, bytes, is_exact, undelivered, has_conditions, clock_ms } = preview;
+    let RetentionPreview { events, bytes, is_exact, undelivered, scheduled, has_conditions, clock_ms } =
+        preview;
     json!({
         "events": events, "bytes": bytes, "is_exact": is_exact, "undelivered": undelivered,
-        "has_conditions": has_conditions, "clock_ms": clock_ms,
+        "scheduled": scheduled, "has_conditions": has_conditions, "clock_ms": clock_ms,
     })
 }
 

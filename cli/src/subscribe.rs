@@ -154,7 +154,7 @@ impl Printer {
             };
             match received {
                 Received::Event(event) => {
-                    self.output.line(ndjson(&event))?;
+                    self.output.record(ndjson(&event))?;
                     self.left -= 1;
                 }
                 Received::CaughtUp { .. } if until_caught_up => return Ok(()),

@@ -99,7 +99,7 @@ fn list(found: &ListSubscriptionsResponse, output: Output) -> Result<(), CliErro
         table(&found.subscriptions).print(&output)?;
     }
     for problem in found.subscriptions.iter().filter_map(health::subscriber_failure) {
-        output.line(output.paint(Tone::Warning, &problem.what))?;
+        output.line_in(Tone::Warning, &problem.what)?;
         output.line(format!("  {}", problem.next))?;
     }
     found.unanswered.iter().try_for_each(|node| {
@@ -107,7 +107,7 @@ fn list(found: &ListSubscriptionsResponse, output: Output) -> Result<(), CliErro
             "node {} did not respond, so its subscriptions are not shown: {}",
             node.node_id, node.problem
         );
-        output.line(output.paint(Tone::Warning, &text))
+        output.line_in(Tone::Warning, &text)
     })
 }
 

@@ -60,5 +60,5 @@ fn describe(contents: &Contents, output: &Output) -> Result<(), CliError> {
     } else {
         "it has no passwords and no tokens"
     })?;
-    output.line(output.paint(Tone::Good, "the backup is intact"))
+    output.line_in(Tone::Good, "the backup is intact")
 }

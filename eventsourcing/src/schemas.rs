@@ -28,6 +28,7 @@ pub async fn declare<E: DomainEvent + JsonSchema>(
         boundary: boundary.to_owned(),
         schemas: derive::<E>(attributes)?,
         dry_run: true,
+        ..Default::default()
     };
     let mut response = client.declare_schemas(request.clone()).await?;
     if response.schemas.iter().any(|schema| schema.is_new) {
@@ -53,6 +54,7 @@ pub async fn check<E: DomainEvent + JsonSchema>(
             boundary: boundary.to_owned(),
             query: Some(query.into()),
             schemas: schemas.clone(),
+            ..Default::default()
         };
         let mut found = client.check_query(request).await?;
         found.retain(|finding| !findings.contains(finding));

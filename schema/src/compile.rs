@@ -1,18 +1,22 @@
 //! Checks the text of a schema, and resolves its references within it.
 
-use std::{collections::BTreeMap, rc::Rc, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::Arc,
+};
 
 use percent_encoding::percent_decode_str;
 use tidemark_state_machine::query::Decimal;
 use url::Url;
 
 use crate::{
+    dialect::{Dialect, Ignored},
     json::{DEPTH_MAX, Json, Number, segment},
-    model::{Id, Keyword, LIMITS, Properties, Schema, Types},
+    model::{Format, Id, Keyword, LIMITS, Properties, ROOT, Schema, Types},
     pattern::{Pattern, Patterns},
 };
 
-const DIALECT: &str = "https://json-schema.org/draft/2020-12/schema";
 const BYTES_MAX: usize = 64 << 10;
 const INDENTED_BYTES_MAX: usize = 16 * BYTES_MAX;
 const NUMBER_BYTES_MAX: usize = 128;
@@ -42,12 +46,18 @@ fn too_large() -> InvalidSchema {
     )
 }
 
-fn parse(text: &str) -> Result<Json<'_>, InvalidSchema> {
+pub(crate) fn parse(text: &str) -> Result<Json<'_>, InvalidSchema> {
     Json::parse(text.as_bytes())
         .ok_or_else(|| InvalidSchema(format!("the schema is not JSON of at most {DEPTH_MAX} levels")))
 }
 
-pub(crate) fn compile(text: &str, patterns: &mut Patterns) -> Result<Schema, InvalidSchema> {
+/// `is_legacy`: as releases below feature level 24 do.
+pub(crate) fn compile(
+    text: &str,
+    patterns: &mut Patterns,
+    is_legacy: bool,
+    ignored: Option<&mut Ignored>,
+) -> Result<Schema, InvalidSchema> {
     if text.len() > BYTES_MAX {
         return Err(too_large());
     }
@@ -55,13 +65,16 @@ pub(crate) fn compile(text: &str, patterns: &mut Patterns) -> Result<Schema, Inv
     let base = Url::parse("tidemark:/schema").expect("it is a URL");
     let compiler = Compiler {
         patterns,
+        dialect: Dialect::of(&root, is_legacy),
+        stored_forms: BTreeSet::new(),
+        fields: BTreeSet::new(),
         resources: BTreeMap::from([(base.clone(), &root)]),
         base: Rc::new(base),
         found: Vec::new(),
         ids: BTreeMap::new(),
         references: Vec::new(),
     };
-    compiler.run(&root).map_err(|(place, why)| {
+    compiler.run(&root, ignored).map_err(|(place, why)| {
         let pointer = pointer_to(&root, place).filter(|pointer| !pointer.is_empty());
         InvalidSchema(format!("{} {why}", pointer.as_deref().unwrap_or("the schema")))
     })
@@ -74,6 +87,10 @@ type Checked<'j, T> = Result<T, (Value<'j>, &'static str)>;
 
 struct Compiler<'j, 'p> {
     patterns: &'p mut Patterns,
+    dialect: Dialect,
+    /// The values of `x-stored-as`, and those of `properties`.
+    stored_forms: BTreeSet<Id>,
+    fields: BTreeSet<Id>,
     /// By `$id` or `$anchor`.
     resources: BTreeMap<Url, Value<'j>>,
     /// Of the current subschema.
@@ -87,7 +104,7 @@ struct Compiler<'j, 'p> {
 }
 
 impl<'j> Compiler<'j, '_> {
-    fn run(mut self, root: Value<'j>) -> Checked<'j, Schema> {
+    fn run(mut self, root: Value<'j>, mut ignored: Option<&mut Ignored>) -> Checked<'j, Schema> {
         let mut nodes: Vec<Box<[Keyword]>> = Vec::new();
         self.id_of(root);
         loop {
@@ -104,11 +121,37 @@ impl<'j> Compiler<'j, '_> {
         for (id, (value, _)) in self.found.iter().enumerate() {
             let why = "refers to itself, or through more than 64 subschemas, without entering a property or an item";
             chain(&nodes, id, CHAIN_MAX, &mut lengths).ok_or((*value, why))?;
+            let Some(ignored) = &mut ignored else { continue };
+            for (key, member) in members(Some(value)).into_iter().flatten() {
+                let has_effect = match key {
+                    "format" => self.stored_forms.contains(&id),
+                    "x-formerly" => id == ROOT || self.fields.contains(&id),
+                    "x-attributes" | "x-additionalAttributes" => id == ROOT,
+                    _ => !self.dialect.ignores(value, key),
+                };
+                if !has_effect {
+                    ignored.add(key, || pointer_to(root, member).unwrap_or_default());
+                }
+            }
         }
+        let refuses_other_attributes =
+            match root.get("x-additionalAttributes").filter(|_| !self.dialect.is_legacy) {
+                None => false,
+                Some(Json::Boolean(are_allowed)) => !are_allowed,
+                Some(other) => return Err((other, "must be a boolean")),
+            };
         Ok(Schema {
+            nullable: (0..nodes.len()).filter(|id| self.dialect.is_nullable(self.found[*id].0)).collect(),
+            has_former_fields: nodes
+                .iter()
+                .flatten()
+                .filter_map(Keyword::properties)
+                .any(|object| !object.former.is_empty()),
             nodes,
+            refuses_other_attributes,
             attributes: strings(root.get("x-attributes"))?,
             former_types: strings(root.get("x-formerly"))?,
+            ..Schema::default()
         })
     }
 
@@ -162,59 +205,70 @@ impl<'j> Compiler<'j, '_> {
             Json::Object(_) => {}
             _ => return Err((schema, "must be an object or a boolean")),
         }
-        if let Some(value) = schema.get("$id") {
+        let dialect = self.dialect;
+        let get = |key| schema.get(key).filter(|_| !dialect.ignores(schema, key));
+        if let Some(value) = get("$id") {
             let mut url = self.url("", value)?;
-            url.set_fragment(None);
+            let is_anchor = dialect.is_draft_07 && url.fragment().is_some_and(|name| !name.is_empty());
+            if !is_anchor {
+                url.set_fragment(None);
+            }
             self.resources.insert(url.clone(), schema);
+            url.set_fragment(None);
             self.base = Rc::new(url);
         }
-        let mut keywords = Vec::from_iter(schema.get("type").map(types).transpose()?.map(Keyword::Type));
+        let null = if dialect.is_nullable(schema) { Types::NULL } else { Types::default() };
+        let mut keywords =
+            Vec::from_iter(get("type").map(types).transpose()?.map(|types| Keyword::Type(types.with(null))));
         for (key, value) in members(Some(schema))? {
             match key {
+                "then" | "else" => _ = self.id_of(value),
+                _ if dialect.ignores(schema, key) => {}
+                "x-stored-as" => {
+                    let form = self.id_of(value);
+                    self.stored_forms.insert(form);
+                    keywords.push(Keyword::StoredAs(form));
+                }
+                "format" if self.stored_forms.contains(&id) => keywords.push(Keyword::Format(format(value)?)),
                 "$ref" => {
                     self.references.push((id, keywords.len(), value, self.url("", value)?));
                     keywords.push(Keyword::Never);
                 }
                 "$anchor" | "$dynamicAnchor" => _ = self.resources.insert(self.url("#", value)?, schema),
                 "$defs" | "definitions" => members(Some(value))?.for_each(|(_, value)| _ = self.id_of(value)),
-                "then" | "else" => _ = self.id_of(value),
-                "dependentRequired" => {
-                    for (name, names) in members(Some(value))? {
-                        keywords.push(Keyword::Required {
-                            names: strings(Some(names))?,
-                            when: Some(name.into()),
+                "dependentRequired" | "dependentSchemas" | "dependencies" => {
+                    for (name, value) in members(Some(value))? {
+                        keywords.push(match (key, value) {
+                            ("dependentRequired", _) | ("dependencies", Json::Array(_)) => {
+                                Keyword::Required { names: strings(Some(value))?, when: Some(name.into()) }
+                            }
+                            _ => Keyword::Dependent(name.to_owned(), self.id_of(value)),
                         });
                     }
                 }
-                "dependentSchemas" => keywords.extend(
-                    members(Some(value))?
-                        .map(|(name, value)| Keyword::Dependent(name.to_owned(), self.id_of(value))),
-                ),
                 _ => keywords.extend(self.keyword(schema, key, value)?),
             }
         }
-        if ["properties", "patternProperties", "additionalProperties"]
-            .iter()
-            .any(|key| schema.get(key).is_some())
-        {
+        if ["properties", "patternProperties", "additionalProperties"].iter().any(|key| get(key).is_some()) {
             keywords.push(Keyword::Properties(Box::new(self.properties(schema)?)));
         }
-        let prefix = schema.get("prefixItems").map(|value| self.list(value)).transpose()?.unwrap_or_default();
-        let rest = self.child(schema, "items");
+        let [prefix, rest] = match get("items") {
+            Some(Json::Array(_)) if !dialect.is_legacy => ["items", "additionalItems"].map(get),
+            _ => ["prefixItems", "items"].map(get),
+        };
+        let prefix = prefix.map(|value| self.list(value)).transpose()?.unwrap_or_default();
+        let rest = rest.map(|value| self.id_of(value));
         keywords.extend((rest.is_some() || !prefix.is_empty()).then_some(Keyword::Items { prefix, rest }));
         for (key, of) in [("unevaluatedItems", Types::ARRAY), ("unevaluatedProperties", Types::OBJECT)] {
-            keywords.extend(self.child(schema, key).map(|id| Keyword::Unevaluated(of, id)));
+            keywords.extend(get(key).map(|value| Keyword::Unevaluated(of, self.id_of(value))));
         }
         Ok(keywords)
     }
 
     fn keyword(&mut self, schema: Value<'j>, key: &str, value: Value<'j>) -> Checked<'j, Option<Keyword>> {
         Ok(Some(match (key, value) {
-            ("$schema", _) if string(value)?.trim_end_matches('#') != DIALECT => {
-                return Err((
-                    value,
-                    "must be https://json-schema.org/draft/2020-12/schema; convert the schema to that draft",
-                ));
+            ("$schema", _) => {
+                return self.dialect.check(string(value)?).map(|()| None).map_err(|why| (value, why));
             }
             ("$dynamicRef", _) => return Err((value, "is not supported; use $ref")),
             ("const", _) => Keyword::Enum(constants(std::slice::from_ref(value))?),
@@ -242,6 +296,12 @@ impl<'j> Compiler<'j, '_> {
                 then: self.child(schema, "then"),
                 otherwise: self.child(schema, "else"),
             },
+            // OpenAPI 3.0 has these as flags beside the bounds.
+            ("exclusiveMinimum" | "exclusiveMaximum", Json::Boolean(is_set)) if !self.dialect.is_legacy => {
+                let bound = schema.get(&key["exclusive".len()..].to_lowercase()).filter(|_| *is_set);
+                let Some(bound @ Json::Number(_)) = bound else { return Ok(None) };
+                return self.keyword(schema, key, bound);
+            }
             _ => match LIMITS.iter().find(|limit| limit.name == key) {
                 Some(limit) if limit.of == Types::NUMBER => Keyword::Bound(limit, number(value)?),
                 Some(limit) => Keyword::Size(limit, size(value)?),
@@ -254,7 +314,9 @@ impl<'j> Compiler<'j, '_> {
         let mut properties =
             Properties { additional: self.child(schema, "additionalProperties"), ..Default::default() };
         for (index, (name, value)) in members(schema.get("properties"))?.enumerate() {
-            properties.named.push((name.to_owned(), self.id_of(value)));
+            let id = self.id_of(value);
+            self.fields.insert(id);
+            properties.named.push((name.to_owned(), id));
             properties
                 .former
                 .extend(strings(value.get("x-formerly"))?.into_iter().map(|former| (former, index)));
@@ -267,7 +329,7 @@ impl<'j> Compiler<'j, '_> {
     }
 
     fn pattern(&mut self, text: &str, place: Value<'j>) -> Checked<'j, Arc<Pattern>> {
-        self.patterns.compile(text).map_err(|why| (place, why))
+        self.patterns.compile(text, self.dialect.is_legacy).map_err(|why| (place, why))
     }
 }
 
@@ -275,7 +337,8 @@ impl<'j> Compiler<'j, '_> {
 fn chain(nodes: &[Box<[Keyword]>], id: Id, room: u8, lengths: &mut [u8]) -> Option<u8> {
     if lengths[id] == 0 {
         let (mut longest, left) = (0, room.checked_sub(1)?);
-        for next in nodes[id].iter().flat_map(Keyword::in_place) {
+        let form = |keyword: &Keyword| if let Keyword::StoredAs(id) = keyword { Some(*id) } else { None };
+        for next in nodes[id].iter().flat_map(|keyword| keyword.in_place().chain(form(keyword))) {
             longest = longest.max(chain(nodes, next, left, lengths)?);
         }
         lengths[id] = longest + 1;
@@ -348,6 +411,15 @@ fn constants<'j>(values: &'j [Json<'j>]) -> Checked<'j, Vec<Json<'static>>> {
     let mut constants = Vec::from_iter(values.iter().map(Json::owned));
     constants.sort();
     Ok(constants)
+}
+
+fn format(value: Value<'_>) -> Checked<'_, Format> {
+    match string(value)? {
+        "date-time" => Ok(Format::DateTime),
+        "date" => Ok(Format::Date),
+        "integer" => Ok(Format::Integer),
+        _ => Err((value, "must be date-time, date or integer")),
+    }
 }
 
 fn types(value: Value<'_>) -> Checked<'_, Types> {

@@ -67,9 +67,15 @@ pub(crate) fn segment(key: &str) -> String {
 impl<'a> Json<'a> {
     /// Nothing if it is no JSON, or has more than [`DEPTH_MAX`] levels.
     pub(crate) fn parse(bytes: &'a [u8]) -> Option<Self> {
-        let mut parser = Parser { text: str::from_utf8(bytes).ok()?, jiter: Jiter::new(bytes) };
+        Self::parse_noting_repeats(bytes).map(|(value, _)| value)
+    }
+
+    /// Also says whether an object has a key twice.
+    pub(crate) fn parse_noting_repeats(bytes: &'a [u8]) -> Option<(Self, bool)> {
+        let mut parser =
+            Parser { text: str::from_utf8(bytes).ok()?, jiter: Jiter::new(bytes), repeats_key: false };
         let value = parser.value(DEPTH_MAX)?;
-        parser.jiter.finish().ok().map(|()| value)
+        parser.jiter.finish().ok().map(|()| (value, parser.repeats_key))
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&Self> {
@@ -135,6 +141,7 @@ struct Parser<'a> {
     /// The input of `jiter`.
     text: &'a str,
     jiter: Jiter<'a>,
+    repeats_key: bool,
 }
 
 impl<'a> Parser<'a> {
@@ -166,7 +173,9 @@ impl<'a> Parser<'a> {
         }
         members.reverse();
         members.sort_by(|(left, _), (right, _)| left.cmp(right));
+        let count = members.len();
         members.dedup_by(|(left, _), (right, _)| left == right);
+        self.repeats_key |= members.len() < count;
         Some(Json::Object(members))
     }
 
@@ -176,7 +185,7 @@ impl<'a> Parser<'a> {
         let length =
             rest.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E'));
         let (number, text) = rest.split_at(length.count());
-        *self = Self { text, jiter: Jiter::new(text.as_bytes()) };
+        (self.text, self.jiter) = (text, Jiter::new(text.as_bytes()));
         Decimal::parse(number).map(|_| Json::Number(Number(number.into())))
     }
 }

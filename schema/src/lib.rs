@@ -4,6 +4,8 @@
 
 mod budget;
 mod compile;
+mod dialect;
+mod fields;
 mod gaps;
 mod infer;
 mod json;
@@ -11,13 +13,16 @@ mod misfit;
 mod model;
 mod names;
 mod pattern;
+mod renames;
 mod set;
 mod slips;
 mod validate;
 
 pub use budget::{Budget, OverBudget};
 pub use compile::{InvalidSchema, canonical};
+pub use dialect::{declared_form, warnings};
 pub use gaps::Gap;
 pub use infer::Inference;
-pub use set::{Schemas, Verdict};
+pub use renames::{field_of, may_rename};
+pub use set::{Event, Schemas, Verdict};
 pub use slips::{Slip, SlipKind};

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, fmt};
 
 use crate::{
     json::segment,
-    model::{Keyword, Types},
+    model::{Format, Keyword, Types},
 };
 
 pub(crate) struct Misfit<'a> {
@@ -66,6 +66,11 @@ impl fmt::Display for Misfit<'_> {
             Keyword::Size(limit, size) => write!(f, "violates {} {size}", limit.name),
             Keyword::MultipleOf(number) => write!(f, "violates multipleOf {}", number.0),
             Keyword::Pattern(pattern) => write!(f, "does not match the pattern {:.100}", pattern.text),
+            Keyword::Format(Format::DateTime) => {
+                f.write_str("is not a time in the form 2031-03-02T10:00:00.000000000Z")
+            }
+            Keyword::Format(Format::Date) => f.write_str("is not a date in the form 2031-03-02"),
+            Keyword::Format(Format::Integer) => f.write_str("is not written as a plain integer"),
             Keyword::UniqueItems => f.write_str("violates uniqueItems"),
             Keyword::Required { when: None, .. } => f.write_str("is required"),
             Keyword::Required { when: Some(other), .. } => write!(f, "is required with {other:.100}"),

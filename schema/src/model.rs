@@ -1,9 +1,10 @@
 //! A compiled schema.
 
-use std::{cmp::Ordering, sync::Arc};
+use std::{cmp::Ordering, collections::BTreeSet, sync::Arc};
 
 use crate::{
-    json::{Json, Number},
+    budget::{Budget, OverBudget},
+    json::{Json, Number, find},
     pattern::Pattern,
 };
 
@@ -17,7 +18,38 @@ pub(crate) struct Schema {
     /// In each, `type` comes first and the `unevaluated` keywords last.
     pub(crate) nodes: Vec<Box<[Keyword]>>,
     pub(crate) attributes: Vec<String>,
+    pub(crate) refuses_other_attributes: bool,
     pub(crate) former_types: Vec<String>,
+    pub(crate) has_former_fields: bool,
+    /// The subschemas that null fits whatever their keywords say, ascending.
+    pub(crate) nullable: Vec<Id>,
+    pub(crate) event_type: String,
+    pub(crate) is_accepted: bool,
+}
+
+impl Schema {
+    /// The keywords that may describe the values of the subschemas `ids`; with `items`, also the items of those that are arrays.
+    pub(crate) fn describing(
+        &self,
+        ids: impl IntoIterator<Item = Id>,
+        items: bool,
+        budget: &mut Budget,
+    ) -> Result<Vec<&Keyword>, OverBudget> {
+        let (mut open, mut seen, mut keywords) = (Vec::from_iter(ids), BTreeSet::new(), Vec::new());
+        while let Some(id) = open.pop() {
+            budget.spend(2 + self.nodes[id].len())?;
+            for keyword in if seen.insert(id) { &*self.nodes[id] } else { &[] } {
+                match keyword {
+                    Keyword::Not(_) => {}
+                    Keyword::If { then, otherwise, .. } => open.extend(then.iter().chain(otherwise)),
+                    Keyword::Items { prefix, rest } if items => open.extend(prefix.iter().chain(rest)),
+                    _ => open.extend(keyword.in_place()),
+                }
+                keywords.push(keyword);
+            }
+        }
+        Ok(keywords)
+    }
 }
 
 pub(crate) enum Keyword {
@@ -60,6 +92,17 @@ pub(crate) enum Keyword {
     },
     Dependent(String, Id),
     Unevaluated(Types, Id),
+    /// `x-stored-as`. It only narrows how a value is written, so the checks of names pass it by.
+    StoredAs(Id),
+    Format(Format),
+}
+
+/// A `format` in `x-stored-as`.
+#[derive(Clone, Copy)]
+pub(crate) enum Format {
+    DateTime,
+    Date,
+    Integer,
 }
 
 #[derive(Default)]
@@ -72,7 +115,30 @@ pub(crate) struct Properties {
     pub(crate) additional: Option<Id>,
 }
 
+impl Properties {
+    /// The properties that `key` is a former name of.
+    pub(crate) fn formerly(&self, key: &str) -> impl Iterator<Item = &(String, Id)> {
+        let from = &self.former[self.former.partition_point(|(former, _)| **former < *key)..];
+        from.iter().take_while(move |(former, _)| former == key).map(|(_, index)| &self.named[*index])
+    }
+
+    /// The property `key`, or else those that it is a former name of.
+    pub(crate) fn meant_by(&self, key: &str) -> impl Iterator<Item = &(String, Id)> {
+        let own = find(&self.named, key).map(|at| &self.named[at]);
+        own.into_iter().chain(self.formerly(key).take_while(move |_| own.is_none()))
+    }
+
+    /// The subschemas of the keys that it does not name.
+    pub(crate) fn unnamed(&self) -> impl Iterator<Item = Id> {
+        self.patterns.iter().map(|(_, id)| *id).chain(self.additional)
+    }
+}
+
 impl Keyword {
+    pub(crate) fn properties(&self) -> Option<&Properties> {
+        if let Self::Properties(properties) = self { Some(properties) } else { None }
+    }
+
     /// The subschemas that apply to the same value.
     pub(crate) fn in_place(&self) -> impl Iterator<Item = Id> {
         let (list, single): (&[Id], _) = match self {

@@ -263,7 +263,7 @@ impl<'a, 'b> Search<'a, 'b> {
 }
 
 impl Schema {
-    fn is_never(&self, id: Id) -> bool {
+    pub(crate) fn is_never(&self, id: Id) -> bool {
         matches!(*self.nodes[id], [Keyword::Never])
     }
 

@@ -1,9 +1,12 @@
 //! Compiles the regular expressions of a boundary, each once, within limits for all of them together.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use regex_automata::{meta::Regex, nfa::thompson::WhichCaptures};
-use regex_syntax::hir::{Hir, HirKind};
+use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Repetition};
 
 use crate::budget::{Budget, OverBudget};
 
@@ -16,6 +19,7 @@ const CACHE_BYTES: usize = 32 << 10;
 pub(crate) struct Pattern {
     pub(crate) text: String,
     regex: Regex,
+    alphabet: Option<Alphabet>,
     /// The states that a search may visit for each byte.
     width: usize,
 }
@@ -23,7 +27,10 @@ pub(crate) struct Pattern {
 impl Pattern {
     pub(crate) fn matches(&self, text: &str, budget: &mut Budget) -> Result<bool, OverBudget> {
         budget.spend(1 + (text.len() + 1).saturating_mul(self.width) / 4)?;
-        Ok(self.regex.is_match(text))
+        Ok(match self.alphabet.as_ref().filter(|_| !text.is_ascii()) {
+            Some(alphabet) => self.regex.is_match(&alphabet.spell(text)),
+            None => self.regex.is_match(text),
+        })
     }
 }
 
@@ -32,11 +39,18 @@ pub(crate) struct Patterns {
     compiled: BTreeMap<String, Arc<Pattern>>,
     text_bytes: usize,
     pub(crate) bytes: usize,
+    is_unchecked: bool,
 }
 
 impl Patterns {
-    pub(crate) fn compile(&mut self, text: &str) -> Result<Arc<Pattern>, &'static str> {
+    /// For a schema that validates nothing: each pattern counts as the empty one.
+    pub(crate) fn unchecked() -> Self {
+        Self { is_unchecked: true, ..Self::default() }
+    }
+
+    pub(crate) fn compile(&mut self, text: &str, is_legacy: bool) -> Result<Arc<Pattern>, &'static str> {
         const UNSUPPORTED: &str = "must be a regular expression without lookaround, backreferences or flags";
+        let text = if self.is_unchecked { "" } else { text };
         if let Some(known) = self.compiled.get(text) {
             return Ok(Arc::clone(known));
         }
@@ -59,19 +73,90 @@ impl Patterns {
             .dfa(false)
             .onepass(false)
             .backtrack(false);
-        let regex = Regex::builder().configure(config).build_from_hir(&hir);
+        let alphabet = if is_legacy { None } else { Alphabet::of(&hir) };
+        let reduced = alphabet.as_ref().map(|alphabet| alphabet.reduce(&hir));
+        let regex = Regex::builder().configure(config).build_from_hir(reduced.as_ref().unwrap_or(&hir));
         let regex =
             regex.map_err(|_| "compiles to more than 2 MiB; use maxLength instead of a long repetition")?;
         self.text_bytes += text.len();
         self.bytes += regex.memory_usage() + CACHE_BYTES;
+        self.bytes += alphabet.as_ref().map_or(0, |alphabet| size_of_val(&*alphabet.ranges));
         if self.text_bytes > ALL_TEXT_BYTES_MAX || self.bytes > ALL_COMPILED_BYTES_MAX {
             return Err(
                 "exceeds the limits for all patterns of a boundary, 64 KiB as text and 16 MiB compiled; use fewer",
             );
         }
-        let pattern = Arc::new(Pattern { text: text.to_owned(), regex, width: width(&hir) });
+        let pattern = Arc::new(Pattern { text: text.to_owned(), regex, alphabet, width: width(&hir) });
         self.compiled.insert(text.to_owned(), Arc::clone(&pattern));
         Ok(pattern)
+    }
+}
+
+/// One letter for all characters beyond ASCII that a pattern does not tell apart. The automaton of `\p{L}` takes tens of KiB for each
+/// repetition, and over these letters a few bytes.
+struct Alphabet {
+    /// The first character of each range, ascending, and its letter.
+    ranges: Vec<(char, char)>,
+    letters: ClassUnicode,
+}
+
+impl Alphabet {
+    /// Nothing if all classes are small.
+    fn of(hir: &Hir) -> Option<Self> {
+        let (mut sets, mut open) = (Vec::new(), vec![hir]);
+        while let Some(hir) = open.pop() {
+            open.extend(hir.kind().subs());
+            match hir.kind() {
+                HirKind::Class(Class::Unicode(class)) => sets.push(class.ranges().to_vec()),
+                HirKind::Literal(literal) => {
+                    let wide = str::from_utf8(&literal.0).ok()?.chars().filter(|one| !one.is_ascii());
+                    sets.extend(wide.map(|one| vec![ClassUnicodeRange::new(one, one)]));
+                }
+                _ => {}
+            }
+        }
+        sets.iter().find(|set| set.len() > 32)?;
+        sets.sort();
+        sets.dedup();
+        let edges =
+            sets.iter().flatten().flat_map(|range| [Some(range.start()), (range.end()..=char::MAX).nth(1)]);
+        let starts = BTreeSet::from_iter(edges.flatten().filter(|start| !start.is_ascii()).chain(['\u{80}']));
+        let mut by_sets = BTreeMap::new();
+        let ranges = Vec::from_iter(starts.into_iter().map(|start| {
+            let has = |set: &Vec<ClassUnicodeRange>| {
+                set.get(set.partition_point(|range| range.end() < start))
+                    .is_some_and(|range| range.start() <= start)
+            };
+            (start, *by_sets.entry(Vec::from_iter(sets.iter().map(has))).or_insert(start))
+        }));
+        let letters = by_sets.into_values().map(|letter| ClassUnicodeRange::new(letter, letter));
+        Some(Self {
+            ranges,
+            letters: ClassUnicode::new(letters.chain([ClassUnicodeRange::new('\0', '\x7f')])),
+        })
+    }
+
+    fn reduce(&self, hir: &Hir) -> Hir {
+        let all = |parts: &[Hir]| parts.iter().map(|part| self.reduce(part)).collect();
+        match hir.kind() {
+            HirKind::Class(Class::Unicode(class)) => {
+                let mut class = class.clone();
+                class.intersect(&self.letters);
+                Hir::class(Class::Unicode(class))
+            }
+            HirKind::Repetition(times) => {
+                Hir::repetition(Repetition { sub: self.reduce(&times.sub).into(), ..*times })
+            }
+            HirKind::Capture(group) => self.reduce(&group.sub),
+            HirKind::Concat(parts) => Hir::concat(all(parts)),
+            HirKind::Alternation(parts) => Hir::alternation(all(parts)),
+            _ => hir.clone(),
+        }
+    }
+
+    fn spell(&self, text: &str) -> String {
+        let range_of = |one| self.ranges.partition_point(|(start, _)| *start <= one).checked_sub(1);
+        text.chars().map(|one| range_of(one).map_or(one, |at| self.ranges[at].1)).collect()
     }
 }
 

@@ -1,10 +1,16 @@
 //! The compiled schemas of one boundary.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use tidemark_proto::names::CONTEXT_ATTRIBUTES;
 
 use crate::{
     budget::{Budget, OverBudget},
     compile::{InvalidSchema, compile},
+    fields::Fields,
     json::{DEPTH_MAX, Json},
     misfit::Misfit,
     model::Schema,
@@ -18,6 +24,10 @@ const BYTES_PER_BYTE: usize = 24;
 #[derive(Default)]
 pub struct Schemas {
     pub(crate) types: BTreeMap<String, EventType>,
+    /// The types that have other names, or fields with other names.
+    pub(crate) renamed: BTreeSet<String>,
+    pub(crate) is_legacy: bool,
+    is_strict: bool,
     patterns: Patterns,
     text_bytes: usize,
 }
@@ -29,6 +39,19 @@ pub(crate) struct EventType {
     accepted: Vec<Arc<Schema>>,
     /// Also the retired ones, and those of which it is a former name.
     pub(crate) all: Vec<Arc<Schema>>,
+}
+
+/// The parts of an event that schemas describe.
+#[derive(Clone, Copy)]
+pub struct Event<'a> {
+    /// Its type.
+    pub event_type: &'a str,
+    /// Of its data.
+    pub content_type: &'a str,
+    /// Its data.
+    pub data: &'a [u8],
+    /// The keys of its attributes.
+    pub attributes: &'a [&'a str],
 }
 
 /// What the schemas say about an event.
@@ -43,12 +66,31 @@ pub enum Verdict {
 }
 
 impl Schemas {
+    /// Schemas that judge as releases below feature level 24 do.
+    pub fn legacy() -> Self {
+        Self { is_legacy: true, ..Self::default() }
+    }
+
+    /// Those of a strict boundary, where an event that fits one schema must not contradict the others.
+    pub fn strict() -> Self {
+        Self { is_strict: true, ..Self::default() }
+    }
+
+    /// Schemas that are only asked about names. They compile no patterns, so they cannot validate.
+    pub fn for_names() -> Self {
+        Self { patterns: Patterns::unchecked(), ..Self::default() }
+    }
+
     /// Compiles a schema in its [canonical](crate::canonical) form.
     ///
     /// # Errors
     /// It is invalid, reaches outside itself, or exceeds a limit.
     pub fn add(&mut self, event_type: &str, text: &str, is_accepted: bool) -> Result<(), InvalidSchema> {
-        let schema = Arc::new(compile(text, &mut self.patterns)?);
+        let schema = compile(text, &mut self.patterns, self.is_legacy, None)?;
+        let schema = Arc::new(Schema { event_type: event_type.to_owned(), is_accepted, ..schema });
+        if schema.has_former_fields || !schema.former_types.is_empty() {
+            self.renamed.extend(schema.former_types.iter().chain([&schema.event_type]).cloned());
+        }
         self.text_bytes += text.len();
         for name in &schema.former_types {
             self.types.entry(name.clone()).or_default().all.push(Arc::clone(&schema));
@@ -87,19 +129,62 @@ impl Schemas {
         data: &[u8],
         budget: &mut Budget,
     ) -> Result<Verdict, OverBudget> {
+        self.judge(Event { event_type, content_type, data, attributes: &[] }, None, budget)
+    }
+
+    /// Validates an event with its attributes. If it fits, `unknown` gets the first of its names that no schema of its type has.
+    ///
+    /// # Errors
+    /// The budget is used up.
+    pub fn judge(
+        &self,
+        Event { event_type, content_type, data, attributes }: Event<'_>,
+        unknown: Option<&mut BTreeSet<String>>,
+        budget: &mut Budget,
+    ) -> Result<Verdict, OverBudget> {
         let Some(known) = self.types.get(event_type).filter(|known| known.is_declared) else {
             return Ok(Verdict::Undeclared);
         };
         if !tidemark_proto::is_json(content_type) {
             return Ok(Verdict::Misfit("the data is not JSON".to_owned()));
         }
-        let Some(value) = Json::parse(data) else {
+        let Some((value, repeats_key)) = Json::parse_noting_repeats(data) else {
             return Ok(Verdict::Misfit(format!("the data is not JSON of at most {DEPTH_MAX} levels")));
         };
+        if repeats_key && self.is_strict {
+            return Ok(Verdict::Misfit(
+                "an object has a key twice, which decoders treat differently".to_owned(),
+            ));
+        }
+        let (mut objection, mut names) = (None, BTreeSet::new());
         for schema in known.accepted.iter().rev() {
-            if schema.validate(&value, false, budget)?.is_none() {
-                return Ok(Verdict::Fits);
+            if schema.validate(&value, false, budget)?.is_some() {
+                continue;
             }
+            budget.spend(attributes.len() * schema.attributes.len() / 8)?;
+            let is_other = |key: &&&str| {
+                !CONTEXT_ATTRIBUTES.contains(key) && !schema.attributes.iter().any(|own| own == *key)
+            };
+            let mut others = attributes.iter().filter(is_other);
+            if schema.refuses_other_attributes
+                && let Some(other) = others.next()
+            {
+                objection.get_or_insert(format!("the attribute {other:.100} is not in x-attributes"));
+                continue;
+            }
+            if self.is_strict || unknown.is_some() {
+                let mut fields =
+                    Fields { known, fitted: schema, is_strict: self.is_strict, unknown: &mut names, budget };
+                if let Some(misfit) = fields.check(&value, others.copied())? {
+                    objection.get_or_insert(misfit.to_string());
+                    continue;
+                }
+            }
+            unknown.into_iter().for_each(|unknown| unknown.append(&mut names));
+            return Ok(Verdict::Fits);
+        }
+        if let Some(why) = objection {
+            return Ok(Verdict::Misfit(why));
         }
         let mut closest = None;
         for schema in &known.accepted {

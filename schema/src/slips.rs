@@ -18,6 +18,8 @@ use crate::{
     set::Schemas,
 };
 
+const SCALARS: Types = Types::STRING.with(Types::NUMERIC).with(Types::BOOLEAN);
+
 /// A mistake in a query. It has no `Debug`, because its tag has a value.
 #[non_exhaustive]
 pub struct Slip<'q> {
@@ -40,6 +42,8 @@ pub enum SlipKind {
     UnknownType,
     /// None of the selected types has the name, but these others do.
     UnknownName(Vec<String>),
+    /// No selected type has both the name and these others of its criterion.
+    Apart(Vec<String>),
     /// The name is that of an object.
     Object,
     /// The value is in an object or an array, which a root key does not enter.
@@ -68,10 +72,14 @@ pub(crate) fn selected<'t, T>(
     };
     for tag in tags() {
         budget.spend(names.len())?;
-        let operand = Operand::new(&tag.value);
-        names.retain(|name| Value::Text((*name).into()).holds(tag.operator, &operand));
+        names.retain(|name| allows(tag, name));
     }
     Ok(names)
+}
+
+/// Whether a comparison of the event type holds for `event_type`.
+pub(crate) fn allows(tag: &Tag, event_type: &str) -> bool {
+    Value::Text(event_type.into()).holds(tag.operator, &Operand::new(&tag.value))
 }
 
 pub(crate) fn field_tags(criterion: &Criterion) -> impl Iterator<Item = &Tag> {
@@ -96,12 +104,39 @@ impl Schemas {
         Ok(self.first_slip(queries, budget)?.is_some())
     }
 
-    /// The first mistake that is certain. The queries are checked together, because `@type in (A, B) and x=1` arrives as two
-    /// criteria or two conditions, and is right if one of the types has `x`.
+    /// The first mistake that is certain. Each query must have its names in its own types. A value need only be possible in one
+    /// of the queries: a model of the latest event sends a condition for each of its types, and their enums may differ.
     pub fn slip<'q>(&self, queries: impl Iterator<Item = &'q Query>) -> Option<Slip<'q>> {
         let mut slip = self.first_slip(queries, &mut Budget::full(0)).ok()??;
+        let probe = Probe { by_name: true, ..probe_of(slip.tag) };
         // Without a suggestion it is still a mistake.
-        let _ = self.explain(&mut slip, &mut Budget::full(0));
+        let _ = self.explain(&mut slip, probe, &mut Budget::full(0));
+        Some(slip)
+    }
+
+    /// The mistake in the field of an index or in the key of an order, given as a test that it exists. `query` selects the events.
+    pub fn slip_of_field<'q>(&self, tag: &'q Tag, query: Option<&Query>) -> Option<Slip<'q>> {
+        let (mut types, budget) = (BTreeSet::new(), &mut Budget::full(0));
+        for criterion in query.map_or(&[Criterion { tags: Vec::new() }][..], |query| &query.criteria) {
+            types.extend(selected(&self.types, &criterion.tags, budget).ok()?);
+        }
+        let probe = Probe { by_name: tag.operator.predicate().by_name, ..Probe::of_types(SCALARS) };
+        let mut reach = |probe| Search::new(probe, budget).among(self.of_types(&types), &tag.key).ok();
+        let kind = match (reach(probe)?, reach(Probe::of_types(SCALARS))?) {
+            _ if types.is_empty() || tag.key.starts_with(STORE_PREFIX) => return None,
+            (Reach::Match, _) | (_, Reach::Null | Reach::OtherValue) => return None,
+            (_, Reach::Match) => SlipKind::Nested,
+            (_, Reach::NoField) => SlipKind::UnknownName(Vec::new()),
+            (_, Reach::Object) => SlipKind::Object,
+        };
+        let mut slip = Slip {
+            query: 0,
+            tag,
+            kind,
+            types: types.into_iter().map(str::to_owned).collect(),
+            known: BTreeSet::new(),
+        };
+        let _ = self.explain(&mut slip, Probe::of_types(SCALARS), budget);
         Some(slip)
     }
 
@@ -110,9 +145,66 @@ impl Schemas {
         queries: impl Iterator<Item = &'q Query>,
         budget: &mut Budget,
     ) -> Result<Option<Slip<'q>>, OverBudget> {
+        let queries = Vec::from_iter(queries.enumerate());
+        let mut slip = self.slip_among(&queries, true, budget)?;
+        for &(index, query) in queries.iter().filter(|_| !self.is_legacy) {
+            if slip.is_none() && queries.len() > 1 {
+                slip = self.slip_among(&[(index, query)], false, budget)?;
+            }
+            if slip.is_none() {
+                slip = self.names_apart(index, query, budget)?;
+            }
+        }
+        Ok(slip)
+    }
+
+    /// A comparison that stands only in criteria whose names no single type has.
+    fn names_apart<'q>(
+        &self,
+        index: usize,
+        query: &'q Query,
+        budget: &mut Budget,
+    ) -> Result<Option<Slip<'q>>, OverBudget> {
+        let needed = |criterion| field_tags(criterion).filter(|tag| !tag.operator.predicate().negated);
+        if query.criteria.iter().all(|criterion| needed(criterion).nth(1).is_none()) {
+            return Ok(None);
+        }
+        let (mut possible, mut impossible) = (BTreeSet::new(), Vec::new());
+        'criteria: for criterion in &query.criteria {
+            let types = selected(&self.types, &criterion.tags, budget)?;
+            'types: for name in &types {
+                for tag in needed(criterion) {
+                    if Search::new(probe_of(tag), budget).among(self.of_types([name]), &tag.key)?
+                        == Reach::NoField
+                    {
+                        continue 'types;
+                    }
+                }
+                possible.extend(needed(criterion));
+                continue 'criteria;
+            }
+            impossible.extend((!types.is_empty()).then_some(criterion));
+        }
+        Ok(impossible.into_iter().find_map(|criterion| {
+            let tag = needed(criterion).find(|tag| !possible.contains(tag))?;
+            let others = Vec::from_iter(
+                needed(criterion).map(|other| other.key.clone()).filter(|key| *key != tag.key),
+            );
+            let kind = (!others.is_empty()).then_some(SlipKind::Apart(others))?;
+            Some(Slip { query: index, tag, kind, types: Vec::new(), known: BTreeSet::new() })
+        }))
+    }
+
+    /// A comparison that no type allows which any of `queries` applies it to.
+    fn slip_among<'q>(
+        &self,
+        queries: &[(usize, &'q Query)],
+        checks_values: bool,
+        budget: &mut Budget,
+    ) -> Result<Option<Slip<'q>>, OverBudget> {
         let slip = |query, tag, kind, types| Some(Slip { query, tag, kind, types, known: BTreeSet::new() });
         let mut compared = BTreeMap::new();
-        for (index, query) in queries.enumerate() {
+        for &(index, query) in queries {
             if let Some(tag) = query.tags().find(|tag| self.is_unknown_type(tag)) {
                 return Ok(slip(index, tag, SlipKind::UnknownType, Vec::new()));
             }
@@ -130,6 +222,7 @@ impl Schemas {
                 Reach::Match => continue,
                 Reach::NoField => SlipKind::UnknownName(Vec::new()),
                 Reach::Object => SlipKind::Object,
+                Reach::Null | Reach::OtherValue if !checks_values => continue,
                 Reach::Null | Reach::OtherValue => SlipKind::Value(String::new()),
             };
             return Ok(slip(index, tag, kind, types.into_iter().map(str::to_owned).collect()));
@@ -156,18 +249,18 @@ impl Schemas {
     }
 
     fn has_name(&self, event_type: &str, name: &str, budget: &mut Budget) -> Result<bool, OverBudget> {
-        let probe = Probe::of_types(Types::STRING.with(Types::NUMERIC).with(Types::BOOLEAN));
+        let probe = Probe::of_types(SCALARS);
         Ok(Search::new(probe, budget).among(self.of_types([event_type]), name)? == Reach::Match)
     }
 
-    fn explain(&self, slip: &mut Slip<'_>, budget: &mut Budget) -> Result<(), OverBudget> {
+    fn explain(&self, slip: &mut Slip<'_>, probe: Probe<'_>, budget: &mut Budget) -> Result<(), OverBudget> {
         let name = &slip.tag.key;
-        let mut search = Search::new(Probe { by_name: true, ..probe_of(slip.tag) }, budget);
+        let mut search = Search::new(probe, budget);
         if search.among(self.of_types(&slip.types), name)? == Reach::Match {
             slip.kind = SlipKind::Nested;
         }
         match &mut slip.kind {
-            SlipKind::Nested => {}
+            SlipKind::Nested | SlipKind::Apart(_) => {}
             SlipKind::UnknownType => slip.known.extend(self.types.keys().take(LISTED_MAX).cloned()),
             SlipKind::Value(types) => {
                 *types = search.types.in_words();

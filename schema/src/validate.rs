@@ -1,15 +1,17 @@
 //! Validates one value against one schema.
 
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
+
 use crate::{
     budget::{Budget, OverBudget},
     json::{Json, Member, find},
     misfit::{Misfit, Rule, Step},
-    model::{Id, Keyword, Properties, ROOT, Schema, Types},
+    model::{Format, Id, Keyword, Properties, ROOT, Schema, Types},
 };
 
 /// Nothing: it fits.
 type Found<'a> = Option<Box<Misfit<'a>>>;
-type Outcome<'a> = Result<Found<'a>, OverBudget>;
+pub(crate) type Outcome<'a> = Result<Found<'a>, OverBudget>;
 
 impl Schema {
     /// With `counts_all` it goes on after the first violation, to tell how close the value is.
@@ -19,7 +21,18 @@ impl Schema {
         counts_all: bool,
         budget: &mut Budget,
     ) -> Outcome<'a> {
-        Validation { schema: self, counts_all, budget }.node(ROOT, value, &mut [])
+        Validation { schema: self, counts_all, checks_forms: true, budget }.node(ROOT, value, &mut [])
+    }
+
+    /// Validates against one subschema; without `checks_forms`, as if it had no `x-stored-as`.
+    pub(crate) fn validate_part<'a>(
+        &'a self,
+        id: Id,
+        value: &'a Json<'a>,
+        checks_forms: bool,
+        budget: &mut Budget,
+    ) -> Outcome<'a> {
+        Validation { schema: self, counts_all: false, checks_forms, budget }.node(id, value, &mut [])
     }
 }
 
@@ -27,11 +40,15 @@ impl Schema {
 struct Validation<'a, 'b> {
     schema: &'a Schema,
     counts_all: bool,
+    checks_forms: bool,
     budget: &'b mut Budget,
 }
 
 impl<'a> Validation<'a, '_> {
     fn node(&mut self, id: Id, value: &'a Json<'a>, outer: &mut [bool]) -> Outcome<'a> {
+        if matches!(value, Json::Null) && self.schema.nullable.binary_search(&id).is_ok() {
+            return self.budget.spend(1).map(|()| None);
+        }
         self.budget.enter()?;
         let keywords = &self.schema.nodes[id];
         let tracks = !outer.is_empty() || matches!(keywords.last(), Some(Keyword::Unevaluated(..)));
@@ -61,7 +78,7 @@ impl<'a> Validation<'a, '_> {
     }
 
     fn fits(&mut self, id: Id, value: &Json<'_>, evaluated: &mut [bool]) -> Result<bool, OverBudget> {
-        let mut validation = Validation { schema: self.schema, counts_all: false, budget: self.budget };
+        let mut validation = Validation { counts_all: false, budget: self.budget, ..*self };
         Ok(validation.node(id, value, evaluated)?.is_none())
     }
 
@@ -80,6 +97,7 @@ impl<'a> Validation<'a, '_> {
                 self.each_child(value, evaluated, &|index, evaluated| (!evaluated[index]).then_some(*id))
             }
             (Keyword::AllOf(parts), _) => self.all_of(parts, value, evaluated),
+            (Keyword::StoredAs(id), _) if self.checks_forms => self.node(*id, value, &mut []),
             (Keyword::AnyOf { branches, only_one }, _) => {
                 self.any_of(keyword, branches, *only_one, value, evaluated)
             }
@@ -254,6 +272,13 @@ fn assertion_holds(keyword: &Keyword, value: &Json<'_>, budget: &mut Budget) -> 
         (Keyword::Size(limit, size), Json::String(text)) => (limit.allows)(text.chars().count().cmp(size)),
         (Keyword::Size(limit, size), _) => (limit.allows)(children(value).cmp(size)),
         (Keyword::Pattern(pattern), Json::String(text)) => pattern.matches(text, budget)?,
+        (Keyword::Format(Format::Integer), Json::Number(number)) => {
+            !number.0.contains(['.', 'e', 'E']) && number.0 != "-0"
+        }
+        (Keyword::Format(Format::DateTime), Json::String(text)) => is_stored_time(text),
+        (Keyword::Format(Format::Date), Json::String(text)) => {
+            is_stored_time(&format!("{text:.11}T00:00:00.000000000Z"))
+        }
         (Keyword::UniqueItems, Json::Array(items)) => {
             // A long number is parsed for each comparison, so the heavy items come last, when they meet only few others.
             budget.spend(value.weight() * comparisons(items.len()))?;
@@ -264,6 +289,14 @@ fn assertion_holds(keyword: &Keyword, value: &Json<'_>, budget: &mut Budget) -> 
         }
         _ => true,
     })
+}
+
+/// Times in this form compare as strings do. Decoders know no leap second, and no year 0.
+fn is_stored_time(text: &str) -> bool {
+    let bytes = text.as_bytes();
+    bytes.len() == 30
+        && matches!((bytes[10], bytes[17], bytes[29]), (b'T', b'0'..=b'5', b'Z'))
+        && OffsetDateTime::parse(text, &Rfc3339).is_ok_and(|time| time.year() > 0)
 }
 
 fn children(value: &Json<'_>) -> usize {
@@ -285,7 +318,7 @@ fn violated(keyword: &Keyword) -> Box<Misfit<'_>> {
     Box::new(Misfit { rule, path: Vec::new(), count: 1 })
 }
 
-fn below<'a>(step: Step<'a>, mut found: Found<'a>) -> Found<'a> {
+pub(crate) fn below<'a>(step: Step<'a>, mut found: Found<'a>) -> Found<'a> {
     found.as_mut()?.path.push(step);
     found
 }

@@ -36,6 +36,15 @@ pub enum ObservationKind {
     After,
 }
 
+/// The events that an observation means, but misses because they have other names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Missed {
+    /// Index of the observation within its context.
+    pub observation_index: u32,
+    /// In canonical form.
+    pub query: Query,
+}
+
 /// The observations of one save, decoded and as the bytes that the log and the table of write contexts hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteContext {
@@ -70,6 +79,31 @@ impl WriteContext {
             encoded,
             verifier: Verifier::default(),
         }
+    }
+
+    /// With further observations after its own.
+    #[must_use]
+    pub fn and(&self, more: impl Iterator<Item = (Observation, ObservationKind)>) -> Self {
+        Self::of_kinds(self.iter().map(|(own, kind)| (own.clone(), kind)).chain(more).collect())
+    }
+
+    /// A `fire_if` that also fails if one of the `missed` events comes after the position of its observation.
+    #[must_use]
+    pub fn with_missed(&self, missed: &[Missed]) -> Self {
+        if missed.is_empty() {
+            return self.clone();
+        }
+        self.and(missed.iter().map(|Missed { observation_index, query }| {
+            let own = self.observations.get(*observation_index as usize);
+            let position = own.map_or(Position::START, |own| own.position.max(Position::START));
+            (Observation { query: query.clone(), position }, ObservationKind::After)
+        }))
+    }
+
+    /// The own observation for which the one at `index` of [`with_missed`](Self::with_missed) stands.
+    pub fn own_index(&self, index: u32, missed: &[Missed]) -> u32 {
+        let added = (index as usize).checked_sub(self.observations.len()).and_then(|at| missed.get(at));
+        added.map_or(index, |added| added.observation_index)
     }
 
     /// Reads the encoded form.

@@ -226,11 +226,17 @@ mod planted {
         PurgesUnshipped,
         /// A restore skips a record that it cannot read.
         SkipsRecord,
+        /// A preview leaves out the events that have not happened.
+        PreviewSkipsScheduled,
+        /// An erasure covers only the names of its request.
+        ErasureIgnoresRenames,
+        /// Conditions see only the names that they have.
+        ConditionsIgnoreRenames,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 95] = [
+        pub const ALL: [(&'static str, Self); 98] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -326,6 +332,9 @@ mod planted {
             ("deletes-unretired", Self::DeletesUnretired),
             ("purges-unshipped", Self::PurgesUnshipped),
             ("skips-record", Self::SkipsRecord),
+            ("preview-skips-scheduled", Self::PreviewSkipsScheduled),
+            ("erasure-ignores-renames", Self::ErasureIgnoresRenames),
+            ("conditions-ignore-renames", Self::ConditionsIgnoreRenames),
         ];
 
         /// The fault of this name.

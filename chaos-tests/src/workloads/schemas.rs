@@ -43,8 +43,11 @@ impl<N: Nodes> SchemaClient<N> {
             );
             let schemas =
                 vec![v1::EventTypeSchema { event_type: TYPE.to_owned(), schema, ..Default::default() }];
-            self.insist(release, v1::DeclareSchemasRequest { boundary: boundary(), schemas, dry_run: false })
-                .await?;
+            self.insist(
+                release,
+                v1::DeclareSchemasRequest { boundary: boundary(), schemas, ..Default::default() },
+            )
+            .await?;
             let keys = |what: &str| {
                 Vec::from_iter((0..self.nodes.count()).map(|node| format!("{what}-{release}-{node}")))
             };
@@ -52,15 +55,17 @@ impl<N: Nodes> SchemaClient<N> {
             let number = release - 1;
             if number == 0 {
                 let mode = Some(v1::SchemaMode::Strict.into());
-                while !self.insist(0, v1::SetSchemaModeRequest { boundary: boundary(), mode }).await?.complete
-                {
-                }
+                while !self
+                    .insist(0, v1::SetSchemaModeRequest { boundary: boundary(), mode, progress: None })
+                    .await?
+                    .complete
+                {}
             } else {
                 let retire = v1::RetireSchemaRequest {
                     boundary: boundary(),
                     event_type: TYPE.to_owned(),
                     number,
-                    undo: false,
+                    ..Default::default()
                 };
                 self.insist(release, retire).await?;
             }

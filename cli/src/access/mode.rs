@@ -158,12 +158,12 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
     table.print(&output)?;
     output.line("")?;
     if refusals.is_empty() {
-        return output.line(match access.mode() {
+        return match access.mode() {
             AccessMode::Open if !by_themselves => {
-                "`tidemark access report` lists who would be refused".to_owned()
+                output.line("`tidemark access report` lists who would be refused")
             }
-            _ => output.paint(Tone::Good, "in the last 24 hours nobody was refused or would have been"),
-        });
+            _ => output.line_in(Tone::Good, "in the last 24 hours nobody was refused or would have been"),
+        };
     }
     let mut table =
         Table::new(["last", "times", "node", "from", "caller", "call", "boundary", "why", "refused"])

@@ -30,7 +30,7 @@ pub async fn run(
     while let Some(batch) = planner.next().await? {
         for event in &batch.events {
             if events < shown {
-                output.line(unsaved_ndjson(event))?;
+                output.record(unsaved_ndjson(event))?;
             }
             events += 1;
         }

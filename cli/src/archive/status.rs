@@ -52,7 +52,7 @@ pub(super) async fn run(connection: &Connection, args: StatusArgs, output: Outpu
         return output.json(&json);
     }
     lines.iter().try_for_each(|line| output.line(line))?;
-    problems.iter().try_for_each(|problem| output.line(output.paint(Tone::Warning, problem)))
+    problems.iter().try_for_each(|problem| output.line_in(Tone::Warning, problem))
 }
 
 pub(super) fn now_ms() -> u64 {

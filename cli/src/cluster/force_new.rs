@@ -65,5 +65,5 @@ pub async fn run(args: ForceNewArgs, output: Output) -> Result<(), CliError> {
          --join; then let empty nodes join it",
         args.data_dir.display()
     );
-    output.line(output.paint(Tone::Strong, &next))
+    output.line_in(Tone::Strong, &next)
 }

@@ -132,18 +132,18 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
             let found = verdict::problems(info);
             for problem in found.iter().chain(&failures) {
                 let tone = if problem.severity == Severity::Outage { Tone::Bad } else { Tone::Warning };
-                output.line(output.paint(tone, &problem.what))?;
+                output.line_in(tone, &problem.what)?;
                 output.line(format!("  {}", next_step(problem)))?;
             }
             for text in progress(info).into_iter().chain(problems) {
-                output.line(output.paint(Tone::Warning, &text))?;
+                output.line_in(Tone::Warning, &text)?;
             }
             let tone = match verdict.health {
                 Health::Good => Tone::Good,
                 Health::Degraded => Tone::Warning,
                 Health::Down => Tone::Bad,
             };
-            output.line(output.paint(tone, &health::summary(info, &found)))?;
+            output.line_in(tone, &health::summary(info, &found))?;
         }
     }
     match verdict.health {
@@ -246,6 +246,7 @@ pub fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_js
             "feature_level": member.feature_level, "free_bytes": member.free_bytes,
             "min_free_bytes": member.min_free_bytes, "disk_problem": member.disk_problem, "draining": member.draining,
             "removal_waits_for_clock": member.removal_waits_for_clock,
+            "boundaries_with_unknown_names": member.boundaries_with_unknown_names,
             "costly_conditions": member.costly_conditions.iter().map(costly).collect::<Vec<_>>(),
         })
     });
@@ -287,7 +288,7 @@ fn verify(compared: &CompareReplicasResponse, output: Output) -> Result<(), CliE
             }
             table.print(&output)?;
             if compared.equal {
-                output.line(output.paint(Tone::Good, "all replicas are equal"))?;
+                output.line_in(Tone::Good, "all replicas are equal")?;
             }
         }
     }

@@ -248,7 +248,7 @@ impl Report {
         } else {
             (Tone::Bad, "a promise was broken")
         };
-        output.line(output.paint(tone, text))
+        output.line_in(tone, text)
     }
 }
 

@@ -9,7 +9,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{ArgGroup, Args};
 use tidemark_client::{ApiError, Client, Error};
-use tidemark_proto::v1::{EraseRequest, EraseResponse};
+use tidemark_proto::v1::{EraseRequest, EraseResponse, ListSchemasRequest};
 
 pub use self::list::{ErasureCommand, list};
 use crate::{
@@ -96,7 +96,15 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
     let mut response = caller.erase(&request).await?;
     if args.yes {
         (request.id, request.confirm) = (response.erasure.unwrap_or_default().id, true);
-        args.record.iter().try_for_each(|path| record::append(path, &request))?;
+        if let Some(path) = &args.record {
+            let mut recorded = request.clone();
+            if response.report.as_ref().is_some_and(|report| !report.other_names.is_empty()) {
+                let all = ListSchemasRequest { boundary: request.boundary.clone(), ..Default::default() };
+                recorded.schemas = caller.client.list_schemas(all).await?.schemas;
+                recorded.schemas.retain(|known| tidemark_schema::may_rename(&known.schema));
+            }
+            record::append(path, &recorded)?;
+        }
         let advice = format!("the erasure may be incomplete: repeat this command with --id {}", request.id);
         let advise = |error: CliError| match &error {
             CliError::Client(Error::Api(ApiError::InvalidRequest { field, .. })) if field == "id" => error,

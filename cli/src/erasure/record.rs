@@ -8,7 +8,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use tidemark_proto::v1::{EraseRequest, Query};
+use tidemark_proto::v1::{EraseRequest, EventTypeSchema, Query};
 
 use crate::{
     arguments::query::query_text,
@@ -26,11 +26,15 @@ struct Line {
     all_except: Vec<String>,
     release: Vec<String>,
     reference: String,
+    /// Event types, each with a schema that has renames. A backup may be older than these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    schemas: Vec<(String, String)>,
 }
 
 /// Returns when the request is on stable storage. A file with other content is refused.
 pub(super) fn append(path: &Path, request: &EraseRequest) -> Result<(), CliError> {
-    let EraseRequest { id, boundary, query, fields, all_except, release, reference, .. } = request.clone();
+    let EraseRequest { id, boundary, query, fields, all_except, release, reference, schemas, .. } =
+        request.clone();
     let line = Line {
         id,
         boundary,
@@ -39,6 +43,7 @@ pub(super) fn append(path: &Path, request: &EraseRequest) -> Result<(), CliError
         all_except,
         release,
         reference,
+        schemas: schemas.into_iter().map(|known| (known.event_type, known.schema)).collect(),
     };
     let line = serde_json::to_string(&line).expect("strings are JSON");
 
@@ -77,12 +82,13 @@ pub fn read(path: &Path) -> Result<Vec<EraseRequest>, CliError> {
 fn parse(path: &Path, text: &str) -> Result<Vec<EraseRequest>, CliError> {
     let lines = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}')).into_iter::<Line>();
     let requests = lines.map(|line| {
-        let Line { id, boundary, query, fields, all_except, release, reference } = line.map_err(|error| {
-            CliError::Refused(format!(
-                "{} is not a record of erasures: {error}; repair that line, or name another file",
-                path.display()
-            ))
-        })?;
+        let Line { id, boundary, query, fields, all_except, release, reference, schemas } =
+            line.map_err(|error| {
+                CliError::Refused(format!(
+                    "{} is not a record of erasures: {error}; repair that line, or name another file",
+                    path.display()
+                ))
+            })?;
         let query = Some(Query { text: query, ..Default::default() });
         Ok(EraseRequest {
             id,
@@ -92,6 +98,10 @@ fn parse(path: &Path, text: &str) -> Result<Vec<EraseRequest>, CliError> {
             all_except,
             release,
             reference,
+            schemas: schemas
+                .into_iter()
+                .map(|(event_type, schema)| EventTypeSchema { event_type, schema, ..Default::default() })
+                .collect(),
             confirm: false,
             release_all: true,
         })

@@ -7,7 +7,7 @@ use tidemark_state_machine::erasure::KEPT_CONDITION;
 use crate::{
     arguments::time::timestamp,
     exit::CliError,
-    output::{Form, Output, Table, Tone, counted, grouped, printable},
+    output::{Form, Output, Table, Tone, counted, grouped},
 };
 
 pub(super) const NEEDS_YES: &str = "nothing was changed; add --yes to erase";
@@ -22,6 +22,7 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
         all["removed"] = report.removed.iter().map(|field| json!({"name": field.name, "events": field.events, "events_with_several": field.events_with_several})).collect();
         all["kept"] = report.kept.into();
         all["spared"] = report.spared.into();
+        (all["other_names"], all["required"]) = (report.other_names.into(), report.required.into());
         return output.json(&all);
     }
     let mut warnings = Vec::new();
@@ -35,6 +36,7 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
             table.row([field.name.clone(), grouped(field.events), grouped(field.events_with_several)]);
         }
         table.print(&output)?;
+        let under = if report.other_names.is_empty() { "" } else { " under this name" };
         let is_unseen = |name: &&String| {
             name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c))
                 && !report.removed.iter().any(|field| {
@@ -46,13 +48,20 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
                 .fields
                 .iter()
                 .filter(is_unseen)
-                .map(|name| format!("no matching event has the field {name}")),
+                .map(|name| format!("no matching event has the field {name}{under}")),
         );
     }
     if report.removed.iter().any(|field| field.events_with_several > 0) {
         warnings.push("where an event has several values, some may be other people's".to_owned());
     }
     warnings.extend(left(&erasure, &report));
+    warnings.extend(report.required.iter().map(|field| {
+        format!("a schema requires {field}, so applications may fail to decode those events: give the field a default")
+    }));
+    if !report.other_names.is_empty() {
+        output
+            .line(format!("because of renames, the request also means {}", report.other_names.join(", ")))?;
+    }
     output.line(summary(&erasure))?;
     print_warnings(&warnings, output)?;
     output.line(OUT_OF_REACH)?;
@@ -97,7 +106,7 @@ fn left(erasure: &Erasure, report: &ErasureReport) -> Vec<String> {
 }
 
 fn print_warnings(warnings: &[String], output: Output) -> Result<(), CliError> {
-    warnings.iter().try_for_each(|text| output.line(output.paint(Tone::Warning, &printable(text))))
+    warnings.iter().try_for_each(|text| output.line_in(Tone::Warning, text))
 }
 
 fn summary(erasure: &Erasure) -> String {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tidemark_client::Client;
 use tidemark_proto::{
     query_text::name_text,
-    text::event_types::{is_outdated, json_types, schema_label, unlisted},
+    text::event_types::{events, is_outdated, json_types, schema_label, unlisted},
     v1::{
         EventTypeSchema, EventTypeSummary, FieldSummary, ListEventTypesRequest, ListEventTypesResponse,
         ListSchemasRequest,
@@ -62,6 +62,7 @@ async fn count(client: &Client, source: &Source) -> Result<ListEventTypesRespons
         boundary: source.boundary.clone(),
         consistency: Some(source.consistency.into()),
         fresh: source.fresh,
+        with_scheduled: true,
         ..Default::default()
     };
     let bar = output::progress(Some(0), "events");
@@ -120,7 +121,7 @@ fn list(
             summary.fields.iter().map(text).chain(summary.has_more_fields.then(|| "and more".to_owned()));
         table.row([
             summary.name.clone(),
-            grouped(summary.events),
+            events(summary),
             or_dash(Vec::from_iter(schemas_of(summary).into_iter().map(schema_label)).join(", ")),
             or_dash(Vec::from_iter(fields).join(", ")),
         ]);
@@ -134,11 +135,12 @@ fn show(summary: &EventTypeSummary, output: Output) -> Result<(), CliError> {
     }
     let [first, last] =
         [summary.first_position, summary.last_position].map(|position| shown(position.as_ref()));
-    output.line(format!(
-        "{}: {}, from {first} to {last}",
-        printable(&summary.name),
-        counted(summary.events, "event")
-    ))?;
+    let places = match summary.scheduled {
+        0 => format!("from {first} to {last}"),
+        all if all == summary.events => "all scheduled".to_owned(),
+        some => format!("from {first} to {last}, and {} of them scheduled", grouped(some)),
+    };
+    output.line(format!("{}: {}, {places}", printable(&summary.name), counted(summary.events, "event")))?;
     let mut table =
         Table::new(["field", "string", "number", "boolean", "null", "no value", "attribute"]).numeric(1..7);
     for field in &summary.fields {
@@ -169,6 +171,7 @@ fn as_json(summary: &EventTypeSummary) -> Value {
     json!({
         "name": summary.name,
         "events": summary.events,
+        "scheduled": summary.scheduled,
         "first_position": summary.first_position.map(|first| shown(Some(&first))),
         "last_position": summary.last_position.map(|last| shown(Some(&last))),
         "fields": summary.fields.iter().map(field).collect::<Vec<_>>(),

@@ -31,17 +31,21 @@ pub enum TypeCommand {
     Infer(stored::InferArgs),
     /// Adds schemas to those that their types accept, unless equal ones are there
     ///
-    /// The file has a JSON Schema 2020-12, or a list of them, for each event type:
+    /// The file has a JSON Schema (2020-12, draft-07 or OpenAPI), or a list of them, for each event type:
     ///
     /// {"Spent": {"type": "object", "properties": {"amount": {"type": "number"}}, "required": ["amount"]}}
     ///
-    /// `tidemark boundary change --schemas` sets what they do. A schema can be retired, but not deleted.
+    /// `tidemark boundary change --schemas` sets what they do. The audit log keeps a schema for good.
     Declare(schemas::DeclareArgs),
     /// Prints the declared schemas with their numbers.
     Schemas(schemas::ListArgs),
     /// Stops accepting a schema. Conditions may still use its names.
     Retire(schemas::RetireArgs),
-    /// Validates the stored events, and exits with 1 if one fits no schema of its type. It reads the whole boundary.
+    /// Takes a mistaken declaration back, with its names and renames, and prints it as a file for `type declare`.
+    Withdraw(schemas::Numbered),
+    /// Validates the stored events, and lists the names that no schema has. It reads the whole boundary
+    ///
+    /// It exits with 1 if an event fits no schema of its type, or if a strict boundary has such a name.
     Check(stored::CheckArgs),
 }
 
@@ -54,6 +58,7 @@ pub async fn run(client: &Client, command: TypeCommand, output: Output) -> Resul
         TypeCommand::Declare(args) => schemas::declare(client, args, output).await,
         TypeCommand::Schemas(args) => schemas::list(client, args, output).await,
         TypeCommand::Retire(args) => schemas::retire(client, args, output).await,
+        TypeCommand::Withdraw(args) => schemas::withdraw(client, args, output).await,
         TypeCommand::Check(args) => stored::check(client, args, output).await,
     };
     result.map_err(of_older_node)

@@ -42,6 +42,9 @@ pub struct DeclareArgs {
     /// Checks the schemas and says which are new, but declares nothing.
     #[arg(long)]
     dry_run: bool,
+    /// Declares a rename in a strict boundary although a group would miss the new name. Without this flag, the command fails and names it.
+    #[arg(long)]
+    yes: bool,
 }
 
 /// Which schemas to print.
@@ -54,9 +57,9 @@ pub struct ListArgs {
     name: Option<String>,
 }
 
-/// What to retire.
+/// One schema.
 #[derive(Args, Debug)]
-pub struct RetireArgs {
+pub struct Numbered {
     /// The boundary.
     #[arg(long, short)]
     boundary: String,
@@ -64,6 +67,13 @@ pub struct RetireArgs {
     name: String,
     /// The number of the schema, as `type schemas` shows it.
     number: u32,
+}
+
+/// What to retire.
+#[derive(Args, Debug)]
+pub struct RetireArgs {
+    #[command(flatten)]
+    schema: Numbered,
     /// Accepts the schema again.
     #[arg(long)]
     undo: bool,
@@ -95,7 +105,7 @@ pub fn read_file(path: &Path) -> Result<Vec<EventTypeSchema>, CliError> {
             return Err(refused(&"a boundary has at most 1,000 types with 32 schemas each"));
         }
         for schema in serde_json::from_str(value.get()).unwrap_or_else(|_| vec![value]) {
-            // A schema alone would declare its keywords as types, and declarations cannot be deleted.
+            // A schema alone would declare its keywords as types.
             let has_type = || serde_json::from_str::<Typed>(schema.get()).is_ok();
             if event_type == "properties" && !has_type() || !schema.get().starts_with(['{', 't', 'f']) {
                 return Err(refused(&format!("{event_type} is not an event type with a schema")).advise(FORM));
@@ -111,7 +121,12 @@ pub fn read_file(path: &Path) -> Result<Vec<EventTypeSchema>, CliError> {
 pub async fn declare(client: &Client, args: DeclareArgs, output: Output) -> Result<(), CliError> {
     let (schemas, dry_run) = (read_file(&args.file)?, args.dry_run);
     let declared = client
-        .declare_schemas(v1::DeclareSchemasRequest { boundary: args.boundary.clone(), schemas, dry_run })
+        .declare_schemas(v1::DeclareSchemasRequest {
+            boundary: args.boundary.clone(),
+            schemas,
+            dry_run,
+            confirm: args.yes,
+        })
         .await?;
     let (json, mut lines): (Vec<_>, Vec<_>) = (declared.schemas.iter())
         .map(|v1::DeclaredSchema { event_type, number, is_new, retired }| {
@@ -126,7 +141,7 @@ pub async fn declare(client: &Client, args: DeclareArgs, output: Output) -> Resu
         .unzip();
     lines.extend(json.is_empty().then(|| "the file has no schemas".to_owned()));
     output.result(
-        &json!({"schemas": json, "mode": mode_name(declared.mode()), "applied": !dry_run}),
+        &json!({"schemas": json, "mode": mode_name(declared.mode()), "applied": !dry_run, "warnings": declared.warnings}),
         lines.join("\n"),
     )?;
     declared.warnings.iter().for_each(warn);
@@ -172,9 +187,15 @@ pub async fn list(client: &Client, args: ListArgs, output: Output) -> Result<(),
 }
 
 pub async fn retire(client: &Client, args: RetireArgs, output: Output) -> Result<(), CliError> {
-    let RetireArgs { boundary, name, number, undo } = args;
+    let RetireArgs { schema: Numbered { boundary, name, number }, undo } = args;
     let accepted = client
-        .retire_schema(v1::RetireSchemaRequest { boundary, event_type: name.clone(), number, undo })
+        .retire_schema(v1::RetireSchemaRequest {
+            boundary,
+            event_type: name.clone(),
+            number,
+            undo,
+            withdraw: false,
+        })
         .await?;
     let state = if undo { "accepted again" } else { "retired" };
     let end = if accepted.is_empty() { "; no new event of this type fits a schema now" } else { "" };
@@ -182,6 +203,26 @@ pub async fn retire(client: &Client, args: RetireArgs, output: Output) -> Result
         &json!({"type": name, "number": number, "retired": !undo, "accepted": accepted}),
         format!("{}: schema {number} is {state}{end}", printable(&name)),
     )
+}
+
+pub async fn withdraw(
+    client: &Client,
+    Numbered { boundary, name, number }: Numbered,
+    output: Output,
+) -> Result<(), CliError> {
+    let request =
+        v1::RetireSchemaRequest { boundary, event_type: name.clone(), number, ..Default::default() };
+    let schema = client.withdraw_schema(request).await?.withdrawn;
+    if schema.is_empty() {
+        let what =
+            format!("{name}: schema {number} is only retired, because the node runs an earlier release");
+        return Err(CliError::Refused(what).advise("upgrade all members, and repeat this command"));
+    }
+    note(format!("{name}: schema {number} is withdrawn"));
+    if tidemark_schema::may_rename(&schema) {
+        warn("conditions, deadlines and erasures follow its renames only if another schema has them");
+    }
+    output.record(format!("{{{}:{schema}}}", json!(name)))
 }
 
 pub fn mode_parser() -> impl TypedValueParser<Value = SchemaMode> {

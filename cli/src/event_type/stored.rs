@@ -1,13 +1,17 @@
 //! `tidemark type infer` and `type check`, which read all events of a boundary.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    hash::{BuildHasher, RandomState},
+    path::PathBuf,
+};
 
 use clap::Args;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tidemark_client::Client;
-use tidemark_proto::v1;
-use tidemark_schema::{Inference, Schemas, Verdict};
+use tidemark_proto::{query_text::name_text, v1};
+use tidemark_schema::{Budget, Event, Inference, Schemas, Verdict, declared_form};
 use tidemark_state_machine::catalog::schemas::TYPES_MAX;
 
 use super::schemas::read_file;
@@ -16,6 +20,9 @@ use crate::{
     output::{self, Output, counted, grouped, note, printable, warn},
     schedule,
 };
+
+/// Of one type.
+const UNKNOWN_NAMES_MAX: usize = 20;
 
 /// What to read.
 #[derive(Args, Debug)]
@@ -35,7 +42,7 @@ pub struct CheckArgs {
     file: Option<PathBuf>,
 }
 
-/// The scheduled events come first, so that none is missed by coming due meanwhile.
+/// The scheduled events come first, so that none is missed by coming due meanwhile. Both parts end where they ended when they began.
 async fn each_event(
     client: &Client,
     boundary: &str,
@@ -44,18 +51,34 @@ async fn each_event(
     let bar =
         output::progress(client.get_boundary(boundary).await?.statistics.map(|held| held.events), "events");
     let mut request =
-        v1::ListScheduledRequest { boundary: boundary.to_owned(), count: 100, ..Default::default() };
-    loop {
+        v1::ListScheduledRequest { boundary: boundary.to_owned(), count: 1_000, ..Default::default() };
+    let hasher = RandomState::new();
+    let identity = |event: &v1::Event| hasher.hash_one((&event.event_id, &event.event_type, &event.data));
+    let order = |position: Option<v1::Position>| position.map(|at| (at.commit_position, at.prepare_position));
+    let (mut first, mut seen) = (None, HashMap::<_, u32>::new());
+    let head = loop {
         let page = client.list_scheduled(request.clone()).await?;
-        page.events.into_iter().for_each(&mut take);
-        request.from_position = page.next_position;
-        if page.next_position.is_none() {
-            break;
+        let (head, last) =
+            *first.get_or_insert((page.read_state.and_then(|state| state.head_position), page.last_position));
+        for event in page.events {
+            *seen.entry(identity(&event)).or_default() += 1;
+            take(event);
+            bar.inc(1);
         }
-    }
+        request.from_position = page.next_position;
+        if page.next_position.is_none() || last.is_some() && order(page.next_position) > order(last) {
+            break head;
+        }
+    };
     let mut events =
         client.read_events(v1::ReadEventsRequest { boundary: boundary.to_owned(), ..Default::default() });
     while let Some(event) = events.next().await? {
+        if order(event.position) > order(head)
+            && let Some(count @ 1..) = seen.get_mut(&identity(&event))
+        {
+            *count -= 1;
+            continue;
+        }
         take(event);
         bar.inc(1);
     }
@@ -107,6 +130,8 @@ struct Checked {
     erased: u64,
     first_misfit: Option<String>,
     why: Option<String>,
+    /// Fields and attributes that no schema has, with the number of their events.
+    unknown_names: BTreeMap<String, u64>,
 }
 
 impl Checked {
@@ -136,12 +161,22 @@ impl Checked {
         if self.erased > 0 {
             text += &format!("; {} not checked", counted(self.erased, "erased event"));
         }
+        if !self.unknown_names.is_empty() {
+            let names = self
+                .unknown_names
+                .iter()
+                .map(|(name, events)| format!("{} (in {})", name_text(name), grouped(*events)));
+            let more = if names.len() == UNKNOWN_NAMES_MAX { ", and perhaps more" } else { "" };
+            text += &format!("; no schema has {}{more}", Vec::from_iter(names).join(", "));
+        }
         text
     }
 }
 
 pub async fn check(client: &Client, args: CheckArgs, output: Output) -> Result<(), CliError> {
     let request = v1::ListSchemasRequest { boundary: args.boundary.clone(), ..Default::default() };
+    let mode = client.get_boundary(&args.boundary).await?.boundary.unwrap_or_default().schema_mode();
+    let is_strict = mode == v1::SchemaMode::Strict;
     let schemas = match &args.file {
         Some(file) => read_file(file)?,
         None => client.list_schemas(request).await?.schemas,
@@ -150,10 +185,13 @@ pub async fn check(client: &Client, args: CheckArgs, output: Output) -> Result<(
         return Err(CliError::Refused("found no schemas to check with".to_owned())
             .advise("`tidemark type infer` writes a start"));
     }
-    let (mut accepted, mut all, mut types) = (Schemas::default(), Schemas::default(), BTreeMap::new());
+    let empty = if is_strict { Schemas::strict } else { Schemas::default };
+    let (mut accepted, mut all, mut types) = (empty(), empty(), BTreeMap::new());
     for v1::EventTypeSchema { event_type, schema, retired, .. } in schemas {
-        let added =
-            accepted.add(&event_type, &schema, !retired).and_then(|()| all.add(&event_type, &schema, true));
+        let schema = if args.file.is_some() { declared_form(&schema) } else { Ok(schema) };
+        let added = schema.and_then(|schema| {
+            accepted.add(&event_type, &schema, !retired).and_then(|()| all.add(&event_type, &schema, true))
+        });
         added.map_err(|why| CliError::Refused(printable(&format!("{event_type}: {why}"))))?;
         types.insert(event_type, Checked { is_declared: true, ..Checked::default() });
     }
@@ -163,20 +201,33 @@ pub async fn check(client: &Client, args: CheckArgs, output: Output) -> Result<(
             unlisted += 1;
             return;
         }
-        let verdict =
-            |schemas: &Schemas| schemas.validate(&event.event_type, &event.content_type, &event.data);
+        let v1::Event { event_type, content_type, data, attributes, .. } = &event;
+        let (attributes, mut unknown) =
+            (&Vec::from_iter(attributes.iter().map(|one| &*one.key)), BTreeSet::new());
+        let mut verdict = |schemas: &Schemas| {
+            let (event, mut budget) =
+                (Event { event_type, content_type, data, attributes }, Budget::full(data.len()));
+            schemas
+                .judge(event, Some(&mut unknown), &mut budget)
+                .unwrap_or_else(|over| Verdict::Misfit(over.to_string()))
+        };
         let checked = types.entry(event.event_type.clone()).or_default();
         checked.events += 1;
         if !event.erasure.is_empty() {
             checked.erased += 1;
         } else if matches!(verdict(&accepted), Verdict::Misfit(_)) {
-            let Verdict::Misfit(why) = verdict(&all) else {
+            if let Verdict::Misfit(why) = verdict(&all) {
+                checked.misfits += 1;
+                checked.why.get_or_insert(why);
+                checked.first_misfit.get_or_insert_with(|| schedule::name(&event));
+            } else {
                 checked.fit_only_retired += 1;
-                return;
-            };
-            checked.misfits += 1;
-            checked.why.get_or_insert(why);
-            checked.first_misfit.get_or_insert_with(|| schedule::name(&event));
+            }
+        }
+        for name in unknown {
+            if checked.unknown_names.len() < UNKNOWN_NAMES_MAX || checked.unknown_names.contains_key(&name) {
+                *checked.unknown_names.entry(name).or_default() += 1;
+            }
         }
     })
     .await?;
@@ -187,6 +238,10 @@ pub async fn check(client: &Client, args: CheckArgs, output: Output) -> Result<(
         note(format!("the list leaves out {} of further types without a schema", counted(unlisted, "event")));
     }
     match types.values().map(|checked| checked.misfits).sum() {
+        0 if is_strict && types.values().any(|checked| !checked.unknown_names.is_empty()) => {
+            Err(CliError::Refused("found names that no schema has, and that no condition can use".to_owned())
+                .advise("correct the producer, and declare a schema with them; retired ones count too"))
+        }
         0 => Ok(()),
         misfits => {
             Err(CliError::Refused(format!("found {} that no schema accepts", counted(misfits, "event"))))

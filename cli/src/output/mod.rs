@@ -70,17 +70,26 @@ impl Output {
         tcgetwinsize(io::stdout()).ok().map(|size| size.ws_col.into()).filter(|columns| *columns > 0)
     }
 
-    /// One line. A pipe gets it byte for byte.
+    /// Text for people, of one line or several. What could command a terminal is escaped, also in a pipe, which may end in one.
     pub fn line(&self, text: impl AsRef<str>) -> Result<(), CliError> {
+        write_line(&invisible::for_terminal(text.as_ref()))
+    }
+
+    /// One line for people, in a colour where colours are on.
+    pub fn line_in(&self, tone: Tone, text: &str) -> Result<(), CliError> {
+        write_line(&self.paint(tone, &printable(text)))
+    }
+
+    /// One record for programs. A pipe gets it byte for byte.
+    pub fn record(&self, text: impl AsRef<str>) -> Result<(), CliError> {
         static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
-        let text = if *IS_TERMINAL { invisible::escaped(text.as_ref()) } else { text.as_ref().into() };
-        writeln!(io::stdout().lock(), "{text}").map_err(CliError::Output)
+        if *IS_TERMINAL { self.line(text) } else { write_line(text.as_ref()) }
     }
 
     /// One JSON document on one line.
     pub fn json(&self, value: &impl Serialize) -> Result<(), CliError> {
         let text = serde_json::to_string(value).map_err(|error| CliError::Output(error.into()))?;
-        self.line(text)
+        self.record(text)
     }
 
     /// Prints a result that is one document, or one line for people.
@@ -88,8 +97,7 @@ impl Output {
         if self.form == Form::Json { self.json(json) } else { self.line(text) }
     }
 
-    /// The text in a colour, where colours are on.
-    pub fn paint(&self, tone: Tone, text: &str) -> String {
+    fn paint(&self, tone: Tone, text: &str) -> String {
         if !self.colours {
             return text.to_owned();
         }
@@ -101,6 +109,10 @@ impl Output {
         };
         format!("\x1b[{code}m{text}\x1b[0m")
     }
+}
+
+fn write_line(text: &str) -> Result<(), CliError> {
+    writeln!(io::stdout().lock(), "{text}").map_err(CliError::Output)
 }
 
 /// Says on standard error what is no result: that there is none, that there is more, or what was left out.

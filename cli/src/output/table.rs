@@ -74,7 +74,7 @@ impl Table {
     /// Prints the table, headings strong.
     pub fn print(&self, output: &Output) -> Result<(), CliError> {
         for (index, line) in self.lines(output.width()).into_iter().enumerate() {
-            output.line(if index == 0 { output.paint(Tone::Strong, &line) } else { line })?;
+            if index == 0 { output.line_in(Tone::Strong, &line) } else { output.line(line) }?;
         }
         Ok(())
     }

@@ -70,9 +70,9 @@ impl Columns {
 
     pub fn print(&mut self, events: &[Event], output: Output) -> Result<(), CliError> {
         if !std::mem::replace(&mut self.has_header, true) {
-            output.line(record(self.columns.iter().map(|column| column.name.clone())))?;
+            output.record(record(self.columns.iter().map(|column| column.name.clone())))?;
         }
-        events.iter().try_for_each(|event| output.line(self.row(event)))
+        events.iter().try_for_each(|event| output.record(self.row(event)))
     }
 
     /// Warns of the columns that are probably not what the user meant.

@@ -49,6 +49,18 @@ impl Client {
         Ok(self.call(&request).await?.accepted)
     }
 
+    /// Takes a declaration back, with its names and renames. The response has the schema, unless the node runs an earlier release
+    /// and has only retired it.
+    ///
+    /// # Errors
+    /// As [`get_events`](Self::get_events).
+    pub async fn withdraw_schema(
+        &self,
+        request: v1::RetireSchemaRequest,
+    ) -> Result<v1::RetireSchemaResponse, Error> {
+        self.call(&v1::RetireSchemaRequest { withdraw: true, ..request }).await
+    }
+
     /// Sets what the schemas of a boundary do. To become strict, the node may have to read the whole boundary.
     ///
     /// # Errors
@@ -58,8 +70,12 @@ impl Client {
         boundary: impl Into<String>,
         mode: v1::SchemaMode,
     ) -> Result<(), Error> {
-        let request = v1::SetSchemaModeRequest { boundary: boundary.into(), mode: Some(mode.into()) };
-        while !self.call(&request).await?.complete {}
+        let progress = Some(v1::SchemaModeProgress::default());
+        let mut request =
+            v1::SetSchemaModeRequest { boundary: boundary.into(), mode: Some(mode.into()), progress };
+        while let v1::SetSchemaModeResponse { complete: false, progress } = self.call(&request).await? {
+            request.progress = progress;
+        }
         Ok(())
     }
 
@@ -90,12 +106,16 @@ impl Client {
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events).
-    pub async fn check_query(&self, request: v1::CheckQueryRequest) -> Result<Vec<v1::QueryFinding>, Error> {
+    pub async fn check_query(
+        &self,
+        mut request: v1::CheckQueryRequest,
+    ) -> Result<Vec<v1::QueryFinding>, Error> {
         loop {
             let response = self.call(&request).await?;
             if response.complete {
                 return Ok(response.findings);
             }
+            request.until_position = response.until_position;
         }
     }
 }

@@ -1530,7 +1530,9 @@ type RetentionPreview struct {
 	// The boundary has stored conditions, which will see only the remaining events.
 	HasConditions bool `protobuf:"varint,5,opt,name=has_conditions,json=hasConditions,proto3" json:"has_conditions,omitempty"`
 	// The cluster's time, by which ages were judged. Milliseconds since 1970.
-	ClockMs       uint64 `protobuf:"varint,6,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
+	ClockMs uint64 `protobuf:"varint,6,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
+	// Those of `undelivered` that are scheduled. They are removed once they have happened.
+	Scheduled     uint64 `protobuf:"varint,7,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1603,6 +1605,13 @@ func (x *RetentionPreview) GetHasConditions() bool {
 func (x *RetentionPreview) GetClockMs() uint64 {
 	if x != nil {
 		return x.ClockMs
+	}
+	return 0
+}
+
+func (x *RetentionPreview) GetScheduled() uint64 {
+	if x != nil {
+		return x.Scheduled
 	}
 	return 0
 }
@@ -1893,14 +1902,15 @@ const file_tidemark_v1_boundaries_proto_rawDesc = "" +
 	"\bboundary\x18\x01 \x01(\v2\x15.tidemark.v1.BoundaryR\bboundary\x127\n" +
 	"\apreview\x18\x02 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\apreview\x12.\n" +
 	"\x06wanted\x18\x03 \x01(\v2\x16.tidemark.v1.RetentionR\x06wanted\x127\n" +
-	"\aremoves\x18\x04 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"\xbf\x01\n" +
+	"\aremoves\x18\x04 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"\xdd\x01\n" +
 	"\x10RetentionPreview\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x19\n" +
 	"\bis_exact\x18\x03 \x01(\bR\aisExact\x12 \n" +
 	"\vundelivered\x18\x04 \x01(\x04R\vundelivered\x12%\n" +
 	"\x0ehas_conditions\x18\x05 \x01(\bR\rhasConditions\x12\x19\n" +
-	"\bclock_ms\x18\x06 \x01(\x04R\aclockMs\"n\n" +
+	"\bclock_ms\x18\x06 \x01(\x04R\aclockMs\x12\x1c\n" +
+	"\tscheduled\x18\a \x01(\x04R\tscheduled\"n\n" +
 	"\x10ListHoldsRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12>\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\"<\n" +

@@ -1076,8 +1076,11 @@ type MemberInfo struct {
 	ArchiveProblem string `protobuf:"bytes,42,opt,name=archive_problem,json=archiveProblem,proto3" json:"archive_problem,omitempty"`
 	// The part of its log that it keeps until the archive has it.
 	ArchiveHeldBytes uint64 `protobuf:"varint,43,opt,name=archive_held_bytes,json=archiveHeldBytes,proto3" json:"archive_held_bytes,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Strict boundaries to which it has appended a field or an attribute that no schema has: within 24 hours, and since their schemas
+	// changed. At most 16.
+	BoundariesWithUnknownNames []string `protobuf:"bytes,44,rep,name=boundaries_with_unknown_names,json=boundariesWithUnknownNames,proto3" json:"boundaries_with_unknown_names,omitempty"`
+	unknownFields              protoimpl.UnknownFields
+	sizeCache                  protoimpl.SizeCache
 }
 
 func (x *MemberInfo) Reset() {
@@ -1409,6 +1412,13 @@ func (x *MemberInfo) GetArchiveHeldBytes() uint64 {
 		return x.ArchiveHeldBytes
 	}
 	return 0
+}
+
+func (x *MemberInfo) GetBoundariesWithUnknownNames() []string {
+	if x != nil {
+		return x.BoundariesWithUnknownNames
+	}
+	return nil
 }
 
 // Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
@@ -3006,7 +3016,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x11quorum_contact_ms\x18\x03 \x01(\x04H\x00R\x0fquorumContactMs\x88\x01\x01\x12\"\n" +
 	"\rwall_clock_ms\x18\x04 \x01(\x04R\vwallClockMs\x12!\n" +
 	"\fundecided_ms\x18\x05 \x01(\x04R\vundecidedMsB\x14\n" +
-	"\x12_quorum_contact_ms\"\xd5\r\n" +
+	"\x12_quorum_contact_ms\"\x98\x0e\n" +
 	"\n" +
 	"MemberInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
@@ -3057,7 +3067,8 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x17removal_waits_for_clock\x18( \x01(\bR\x14removalWaitsForClock\x12-\n" +
 	"\x12archive_configured\x18) \x01(\bR\x11archiveConfigured\x12'\n" +
 	"\x0farchive_problem\x18* \x01(\tR\x0earchiveProblem\x12,\n" +
-	"\x12archive_held_bytes\x18+ \x01(\x04R\x10archiveHeldBytesB\x12\n" +
+	"\x12archive_held_bytes\x18+ \x01(\x04R\x10archiveHeldBytes\x12A\n" +
+	"\x1dboundaries_with_unknown_names\x18, \x03(\tR\x1aboundariesWithUnknownNamesB\x12\n" +
 	"\x10_clock_offset_msB\x12\n" +
 	"\x10_stamp_offset_msB\r\n" +
 	"\v_free_bytesB\x1c\n" +

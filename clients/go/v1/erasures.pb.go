@@ -105,7 +105,9 @@ type EraseRequest struct {
 	Id      string `protobuf:"bytes,7,opt,name=id,proto3" json:"id,omitempty"`
 	Confirm bool   `protobuf:"varint,8,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	// For the replay of an erasure that was accepted before: releases all names, and takes other events than the dry run had.
-	ReleaseAll    bool `protobuf:"varint,9,opt,name=release_all,json=releaseAll,proto3" json:"release_all,omitempty"`
+	ReleaseAll bool `protobuf:"varint,9,opt,name=release_all,json=releaseAll,proto3" json:"release_all,omitempty"`
+	// For a replay: schemas whose renames count besides those of the boundary, which a backup may predate.
+	Schemas       []*EventTypeSchema `protobuf:"bytes,10,rep,name=schemas,proto3" json:"schemas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -201,6 +203,13 @@ func (x *EraseRequest) GetReleaseAll() bool {
 		return x.ReleaseAll
 	}
 	return false
+}
+
+func (x *EraseRequest) GetSchemas() []*EventTypeSchema {
+	if x != nil {
+		return x.Schemas
+	}
+	return nil
 }
 
 type EraseResponse struct {
@@ -428,7 +437,11 @@ type ErasureReport struct {
 	// Matching events that keep their fields, because they were saved after `Erasure.until`.
 	Spared uint64 `protobuf:"varint,4,opt,name=spared,proto3" json:"spared,omitempty"`
 	// What this call has changed; in a dry run, what it would.
-	Changed       *ErasureCounts `protobuf:"bytes,5,opt,name=changed,proto3" json:"changed,omitempty"`
+	Changed *ErasureCounts `protobuf:"bytes,5,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Further names that the erasure covers because schemas link them to those of the request, such as `inbox of Registered`. At most 1,000.
+	OtherNames []string `protobuf:"bytes,6,rep,name=other_names,json=otherNames,proto3" json:"other_names,omitempty"`
+	// Removed fields that an accepted schema requires, such as `email of Registered`. Applications may fail to decode those events.
+	Required      []string `protobuf:"bytes,7,rep,name=required,proto3" json:"required,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -494,6 +507,20 @@ func (x *ErasureReport) GetSpared() uint64 {
 func (x *ErasureReport) GetChanged() *ErasureCounts {
 	if x != nil {
 		return x.Changed
+	}
+	return nil
+}
+
+func (x *ErasureReport) GetOtherNames() []string {
+	if x != nil {
+		return x.OtherNames
+	}
+	return nil
+}
+
+func (x *ErasureReport) GetRequired() []string {
+	if x != nil {
+		return x.Required
 	}
 	return nil
 }
@@ -756,7 +783,7 @@ var File_tidemark_v1_erasures_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\n" +
-	"\x1atidemark/v1/erasures.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17tidemark/v1/types.proto\"\x8e\x02\n" +
+	"\x1atidemark/v1/erasures.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_types.proto\x1a\x17tidemark/v1/types.proto\"\xc6\x02\n" +
 	"\fEraseRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12(\n" +
 	"\x05query\x18\x02 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12\x16\n" +
@@ -768,7 +795,9 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\x02id\x18\a \x01(\tR\x02id\x12\x18\n" +
 	"\aconfirm\x18\b \x01(\bR\aconfirm\x12\x1f\n" +
 	"\vrelease_all\x18\t \x01(\bR\n" +
-	"releaseAll\"s\n" +
+	"releaseAll\x126\n" +
+	"\aschemas\x18\n" +
+	" \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\"s\n" +
 	"\rEraseResponse\x12.\n" +
 	"\aerasure\x18\x01 \x01(\v2\x14.tidemark.v1.ErasureR\aerasure\x122\n" +
 	"\x06report\x18\x02 \x01(\v2\x1a.tidemark.v1.ErasureReportR\x06report\"\xa5\x04\n" +
@@ -790,13 +819,16 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\x0edropped_events\x18\f \x01(\x04R\rdroppedEvents\x12%\n" +
 	"\x0eparked_reasons\x18\r \x01(\x04R\rparkedReasons\x12\x1a\n" +
 	"\barchived\x18\x0e \x01(\bR\barchived\x12A\n" +
-	"\x0earchived_until\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rarchivedUntil\"\xc0\x01\n" +
+	"\x0earchived_until\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rarchivedUntil\"\xfd\x01\n" +
 	"\rErasureReport\x12\x18\n" +
 	"\amatches\x18\x01 \x01(\x04R\amatches\x123\n" +
 	"\aremoved\x18\x02 \x03(\v2\x19.tidemark.v1.RemovedFieldR\aremoved\x12\x12\n" +
 	"\x04kept\x18\x03 \x03(\tR\x04kept\x12\x16\n" +
 	"\x06spared\x18\x04 \x01(\x04R\x06spared\x124\n" +
-	"\achanged\x18\x05 \x01(\v2\x1a.tidemark.v1.ErasureCountsR\achanged\"\x91\x01\n" +
+	"\achanged\x18\x05 \x01(\v2\x1a.tidemark.v1.ErasureCountsR\achanged\x12\x1f\n" +
+	"\vother_names\x18\x06 \x03(\tR\n" +
+	"otherNames\x12\x1a\n" +
+	"\brequired\x18\a \x03(\tR\brequired\"\x91\x01\n" +
 	"\rErasureCounts\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1a\n" +
 	"\bcontexts\x18\x02 \x01(\x04R\bcontexts\x12%\n" +
@@ -851,30 +883,32 @@ var file_tidemark_v1_erasures_proto_goTypes = []any{
 	(*ListErasuresRequest)(nil),   // 7: tidemark.v1.ListErasuresRequest
 	(*ListErasuresResponse)(nil),  // 8: tidemark.v1.ListErasuresResponse
 	(*Query)(nil),                 // 9: tidemark.v1.Query
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
-	(*ReadConsistency)(nil),       // 11: tidemark.v1.ReadConsistency
+	(*EventTypeSchema)(nil),       // 10: tidemark.v1.EventTypeSchema
+	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+	(*ReadConsistency)(nil),       // 12: tidemark.v1.ReadConsistency
 }
 var file_tidemark_v1_erasures_proto_depIdxs = []int32{
 	9,  // 0: tidemark.v1.EraseRequest.query:type_name -> tidemark.v1.Query
-	3,  // 1: tidemark.v1.EraseResponse.erasure:type_name -> tidemark.v1.Erasure
-	4,  // 2: tidemark.v1.EraseResponse.report:type_name -> tidemark.v1.ErasureReport
-	0,  // 3: tidemark.v1.Erasure.state:type_name -> tidemark.v1.ErasureState
-	10, // 4: tidemark.v1.Erasure.until:type_name -> google.protobuf.Timestamp
-	10, // 5: tidemark.v1.Erasure.finished_at:type_name -> google.protobuf.Timestamp
-	10, // 6: tidemark.v1.Erasure.archived_until:type_name -> google.protobuf.Timestamp
-	6,  // 7: tidemark.v1.ErasureReport.removed:type_name -> tidemark.v1.RemovedField
-	5,  // 8: tidemark.v1.ErasureReport.changed:type_name -> tidemark.v1.ErasureCounts
-	11, // 9: tidemark.v1.ListErasuresRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	3,  // 10: tidemark.v1.ListErasuresResponse.erasures:type_name -> tidemark.v1.Erasure
-	1,  // 11: tidemark.v1.Erasures.Erase:input_type -> tidemark.v1.EraseRequest
-	7,  // 12: tidemark.v1.Erasures.ListErasures:input_type -> tidemark.v1.ListErasuresRequest
-	2,  // 13: tidemark.v1.Erasures.Erase:output_type -> tidemark.v1.EraseResponse
-	8,  // 14: tidemark.v1.Erasures.ListErasures:output_type -> tidemark.v1.ListErasuresResponse
-	13, // [13:15] is the sub-list for method output_type
-	11, // [11:13] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	10, // 1: tidemark.v1.EraseRequest.schemas:type_name -> tidemark.v1.EventTypeSchema
+	3,  // 2: tidemark.v1.EraseResponse.erasure:type_name -> tidemark.v1.Erasure
+	4,  // 3: tidemark.v1.EraseResponse.report:type_name -> tidemark.v1.ErasureReport
+	0,  // 4: tidemark.v1.Erasure.state:type_name -> tidemark.v1.ErasureState
+	11, // 5: tidemark.v1.Erasure.until:type_name -> google.protobuf.Timestamp
+	11, // 6: tidemark.v1.Erasure.finished_at:type_name -> google.protobuf.Timestamp
+	11, // 7: tidemark.v1.Erasure.archived_until:type_name -> google.protobuf.Timestamp
+	6,  // 8: tidemark.v1.ErasureReport.removed:type_name -> tidemark.v1.RemovedField
+	5,  // 9: tidemark.v1.ErasureReport.changed:type_name -> tidemark.v1.ErasureCounts
+	12, // 10: tidemark.v1.ListErasuresRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	3,  // 11: tidemark.v1.ListErasuresResponse.erasures:type_name -> tidemark.v1.Erasure
+	1,  // 12: tidemark.v1.Erasures.Erase:input_type -> tidemark.v1.EraseRequest
+	7,  // 13: tidemark.v1.Erasures.ListErasures:input_type -> tidemark.v1.ListErasuresRequest
+	2,  // 14: tidemark.v1.Erasures.Erase:output_type -> tidemark.v1.EraseResponse
+	8,  // 15: tidemark.v1.Erasures.ListErasures:output_type -> tidemark.v1.ListErasuresResponse
+	14, // [14:16] is the sub-list for method output_type
+	12, // [12:14] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_erasures_proto_init() }
@@ -882,6 +916,7 @@ func file_tidemark_v1_erasures_proto_init() {
 	if File_tidemark_v1_erasures_proto != nil {
 		return
 	}
+	file_tidemark_v1_event_types_proto_init()
 	file_tidemark_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -30,7 +30,9 @@ type ListEventTypesRequest struct {
 	Count       uint32           `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	Consistency *ReadConsistency `protobuf:"bytes,4,opt,name=consistency,proto3" json:"consistency,omitempty"`
 	// Discards earlier results, which include events that have expired or were removed since. A token carries this along.
-	Fresh         bool `protobuf:"varint,5,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	Fresh bool `protobuf:"varint,5,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	// A complete count also includes the scheduled events, as many as one page of a read may search.
+	WithScheduled bool `protobuf:"varint,6,opt,name=with_scheduled,json=withScheduled,proto3" json:"with_scheduled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -100,6 +102,13 @@ func (x *ListEventTypesRequest) GetFresh() bool {
 	return false
 }
 
+func (x *ListEventTypesRequest) GetWithScheduled() bool {
+	if x != nil {
+		return x.WithScheduled
+	}
+	return false
+}
+
 type ListEventTypesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Ascending by name.
@@ -119,8 +128,10 @@ type ListEventTypesResponse struct {
 	// Counted events whose types are not listed, because the result has reached its limits.
 	EventsUnlisted uint64     `protobuf:"varint,8,opt,name=events_unlisted,json=eventsUnlisted,proto3" json:"events_unlisted,omitempty"`
 	ReadState      *ReadState `protobuf:"bytes,9,opt,name=read_state,json=readState,proto3" json:"read_state,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// `with_scheduled` has not reached all scheduled events.
+	HasMoreScheduled bool `protobuf:"varint,10,opt,name=has_more_scheduled,json=hasMoreScheduled,proto3" json:"has_more_scheduled,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ListEventTypesResponse) Reset() {
@@ -216,16 +227,26 @@ func (x *ListEventTypesResponse) GetReadState() *ReadState {
 	return nil
 }
 
+func (x *ListEventTypesResponse) GetHasMoreScheduled() bool {
+	if x != nil {
+		return x.HasMoreScheduled
+	}
+	return false
+}
+
 type EventTypeSummary struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Events        uint64                 `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
-	FirstPosition *Position              `protobuf:"bytes,3,opt,name=first_position,json=firstPosition,proto3" json:"first_position,omitempty"`
-	LastPosition  *Position              `protobuf:"bytes,4,opt,name=last_position,json=lastPosition,proto3" json:"last_position,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Events uint64                 `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
+	// Both are absent if all events are scheduled.
+	FirstPosition *Position `protobuf:"bytes,3,opt,name=first_position,json=firstPosition,proto3" json:"first_position,omitempty"`
+	LastPosition  *Position `protobuf:"bytes,4,opt,name=last_position,json=lastPosition,proto3" json:"last_position,omitempty"`
 	// Ascending by name.
 	Fields []*FieldSummary `protobuf:"bytes,5,rep,name=fields,proto3" json:"fields,omitempty"`
 	// Some names are not listed, because they are too long or the result has reached its limits.
 	HasMoreFields bool `protobuf:"varint,6,opt,name=has_more_fields,json=hasMoreFields,proto3" json:"has_more_fields,omitempty"`
+	// Those of `events` that have not happened yet.
+	Scheduled     uint64 `protobuf:"varint,7,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,6 +321,13 @@ func (x *EventTypeSummary) GetHasMoreFields() bool {
 		return x.HasMoreFields
 	}
 	return false
+}
+
+func (x *EventTypeSummary) GetScheduled() uint64 {
+	if x != nil {
+		return x.Scheduled
+	}
+	return 0
 }
 
 // All numbers count events. An event with several values, as in an array, counts once for each JSON type among them.
@@ -399,7 +427,7 @@ func (x *FieldSummary) GetAttributes() uint64 {
 	return 0
 }
 
-// A JSON Schema 2020-12 for the data of one event type.
+// A JSON Schema, 2020-12 or draft-07, for the data of one event type.
 type EventTypeSchema struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	EventType string                 `protobuf:"bytes,1,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
@@ -476,7 +504,10 @@ type DeclareSchemasRequest struct {
 	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
 	Schemas  []*EventTypeSchema     `protobuf:"bytes,2,rep,name=schemas,proto3" json:"schemas,omitempty"`
 	// Returns the same response or error, and changes nothing. It needs only the permission of `ListSchemas`.
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Accepts that stored readers, such as consumer groups, miss a name that `x-formerly` links to theirs. Without it, a strict boundary
+	// answers INVALID_REQUEST for this field, names them, and changes nothing.
+	Confirm       bool `protobuf:"varint,4,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -532,12 +563,19 @@ func (x *DeclareSchemasRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *DeclareSchemasRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
 type DeclareSchemasResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of the request.
 	Schemas []*DeclaredSchema `protobuf:"bytes,1,rep,name=schemas,proto3" json:"schemas,omitempty"`
 	Mode    SchemaMode        `protobuf:"varint,2,opt,name=mode,proto3,enum=tidemark.v1.SchemaMode" json:"mode,omitempty"`
-	// For the application's log: one for each schema that is retired.
+	// For the application's log: retired schemas, ignored keywords, readers that miss a renamed name, and indexes for such names.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -670,7 +708,9 @@ type RetireSchemaRequest struct {
 	EventType string                 `protobuf:"bytes,2,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	Number    uint32                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
 	// Accepts the schema again.
-	Undo          bool `protobuf:"varint,4,opt,name=undo,proto3" json:"undo,omitempty"`
+	Undo bool `protobuf:"varint,4,opt,name=undo,proto3" json:"undo,omitempty"`
+	// Also forgets its names and renames, as if it had never been declared.
+	Withdraw      bool `protobuf:"varint,5,opt,name=withdraw,proto3" json:"withdraw,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -733,10 +773,19 @@ func (x *RetireSchemaRequest) GetUndo() bool {
 	return false
 }
 
+func (x *RetireSchemaRequest) GetWithdraw() bool {
+	if x != nil {
+		return x.Withdraw
+	}
+	return false
+}
+
 type RetireSchemaResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The numbers of the schemas that the type accepts now.
-	Accepted      []uint32 `protobuf:"varint,1,rep,packed,name=accepted,proto3" json:"accepted,omitempty"`
+	Accepted []uint32 `protobuf:"varint,1,rep,packed,name=accepted,proto3" json:"accepted,omitempty"`
+	// The text of the withdrawn schema. Empty after `withdraw`: the node runs an earlier release, and has only retired it.
+	Withdrawn     string `protobuf:"bytes,2,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -778,11 +827,20 @@ func (x *RetireSchemaResponse) GetAccepted() []uint32 {
 	return nil
 }
 
+func (x *RetireSchemaResponse) GetWithdrawn() string {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return ""
+}
+
 type SetSchemaModeRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
 	// Required.
-	Mode          *SchemaMode `protobuf:"varint,2,opt,name=mode,proto3,enum=tidemark.v1.SchemaMode,oneof" json:"mode,omitempty"`
+	Mode *SchemaMode `protobuf:"varint,2,opt,name=mode,proto3,enum=tidemark.v1.SchemaMode,oneof" json:"mode,omitempty"`
+	// Empty at first, then that of the previous response. Absent: each call counts up to the head, which may not end while others append.
+	Progress      *SchemaModeProgress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -831,10 +889,18 @@ func (x *SetSchemaModeRequest) GetMode() SchemaMode {
 	return SchemaMode_SCHEMA_MODE_OFF
 }
 
+func (x *SetSchemaModeRequest) GetProgress() *SchemaModeProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
 type SetSchemaModeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// False: the node is still counting the stored events for STRICT. Repeat the call.
-	Complete      bool `protobuf:"varint,1,opt,name=complete,proto3" json:"complete,omitempty"`
+	Complete      bool                `protobuf:"varint,1,opt,name=complete,proto3" json:"complete,omitempty"`
+	Progress      *SchemaModeProgress `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -876,6 +942,68 @@ func (x *SetSchemaModeResponse) GetComplete() bool {
 	return false
 }
 
+func (x *SetSchemaModeResponse) GetProgress() *SchemaModeProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// How far a change to STRICT has come. The node checks the stored events, sets the mode, and checks those that came meanwhile.
+type SchemaModeProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The head at which the current check ends.
+	UntilPosition *Position `protobuf:"bytes,1,opt,name=until_position,json=untilPosition,proto3" json:"until_position,omitempty"`
+	// Set during the second check: the mode to which its failure returns.
+	PreviousMode  *SchemaMode `protobuf:"varint,2,opt,name=previous_mode,json=previousMode,proto3,enum=tidemark.v1.SchemaMode,oneof" json:"previous_mode,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SchemaModeProgress) Reset() {
+	*x = SchemaModeProgress{}
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SchemaModeProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SchemaModeProgress) ProtoMessage() {}
+
+func (x *SchemaModeProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SchemaModeProgress.ProtoReflect.Descriptor instead.
+func (*SchemaModeProgress) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *SchemaModeProgress) GetUntilPosition() *Position {
+	if x != nil {
+		return x.UntilPosition
+	}
+	return nil
+}
+
+func (x *SchemaModeProgress) GetPreviousMode() SchemaMode {
+	if x != nil && x.PreviousMode != nil {
+		return *x.PreviousMode
+	}
+	return SchemaMode_SCHEMA_MODE_OFF
+}
+
 type ListSchemasRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
@@ -891,7 +1019,7 @@ type ListSchemasRequest struct {
 
 func (x *ListSchemasRequest) Reset() {
 	*x = ListSchemasRequest{}
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[12]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1031,7 @@ func (x *ListSchemasRequest) String() string {
 func (*ListSchemasRequest) ProtoMessage() {}
 
 func (x *ListSchemasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[12]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1044,7 @@ func (x *ListSchemasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchemasRequest.ProtoReflect.Descriptor instead.
 func (*ListSchemasRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{12}
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListSchemasRequest) GetBoundary() string {
@@ -967,7 +1095,7 @@ type ListSchemasResponse struct {
 
 func (x *ListSchemasResponse) Reset() {
 	*x = ListSchemasResponse{}
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[13]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1107,7 @@ func (x *ListSchemasResponse) String() string {
 func (*ListSchemasResponse) ProtoMessage() {}
 
 func (x *ListSchemasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[13]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1120,7 @@ func (x *ListSchemasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchemasResponse.ProtoReflect.Descriptor instead.
 func (*ListSchemasResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{13}
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListSchemasResponse) GetSchemas() []*EventTypeSchema {
@@ -1028,7 +1156,7 @@ type ValidateEventsRequest struct {
 
 func (x *ValidateEventsRequest) Reset() {
 	*x = ValidateEventsRequest{}
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[14]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1168,7 @@ func (x *ValidateEventsRequest) String() string {
 func (*ValidateEventsRequest) ProtoMessage() {}
 
 func (x *ValidateEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[14]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1181,7 @@ func (x *ValidateEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateEventsRequest.ProtoReflect.Descriptor instead.
 func (*ValidateEventsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{14}
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ValidateEventsRequest) GetBoundary() string {
@@ -1087,7 +1215,7 @@ type ValidateEventsResponse struct {
 
 func (x *ValidateEventsResponse) Reset() {
 	*x = ValidateEventsResponse{}
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[15]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1099,7 +1227,7 @@ func (x *ValidateEventsResponse) String() string {
 func (*ValidateEventsResponse) ProtoMessage() {}
 
 func (x *ValidateEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[15]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1112,7 +1240,7 @@ func (x *ValidateEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateEventsResponse.ProtoReflect.Descriptor instead.
 func (*ValidateEventsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{15}
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ValidateEventsResponse) GetRefused() []*RefusedEvent {
@@ -1132,7 +1260,7 @@ type RefusedEvent struct {
 
 func (x *RefusedEvent) Reset() {
 	*x = RefusedEvent{}
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[16]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1272,7 @@ func (x *RefusedEvent) String() string {
 func (*RefusedEvent) ProtoMessage() {}
 
 func (x *RefusedEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[16]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1285,7 @@ func (x *RefusedEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedEvent.ProtoReflect.Descriptor instead.
 func (*RefusedEvent) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{16}
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RefusedEvent) GetIndex() uint32 {
@@ -1179,14 +1307,16 @@ type CheckQueryRequest struct {
 	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
 	Query    *Query                 `protobuf:"bytes,2,opt,name=query,proto3" json:"query,omitempty"`
 	// What the application expects of the selected types; they are not declared. A field that they do not require may be missing.
-	Schemas       []*EventTypeSchema `protobuf:"bytes,3,rep,name=schemas,proto3" json:"schemas,omitempty"`
+	Schemas []*EventTypeSchema `protobuf:"bytes,3,rep,name=schemas,proto3" json:"schemas,omitempty"`
+	// The `until_position` of the previous response, so that the count ends while others append. Absent: the head.
+	UntilPosition *Position `protobuf:"bytes,4,opt,name=until_position,json=untilPosition,proto3" json:"until_position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckQueryRequest) Reset() {
 	*x = CheckQueryRequest{}
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[17]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1198,7 +1328,7 @@ func (x *CheckQueryRequest) String() string {
 func (*CheckQueryRequest) ProtoMessage() {}
 
 func (x *CheckQueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[17]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1211,7 +1341,7 @@ func (x *CheckQueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckQueryRequest.ProtoReflect.Descriptor instead.
 func (*CheckQueryRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{17}
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CheckQueryRequest) GetBoundary() string {
@@ -1235,19 +1365,28 @@ func (x *CheckQueryRequest) GetSchemas() []*EventTypeSchema {
 	return nil
 }
 
+func (x *CheckQueryRequest) GetUntilPosition() *Position {
+	if x != nil {
+		return x.UntilPosition
+	}
+	return nil
+}
+
 type CheckQueryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// False: the node is still counting the stored events. Repeat the call.
 	Complete bool `protobuf:"varint,1,opt,name=complete,proto3" json:"complete,omitempty"`
 	// Ascending by type and field; at most a full page.
-	Findings      []*QueryFinding `protobuf:"bytes,2,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*QueryFinding `protobuf:"bytes,2,rep,name=findings,proto3" json:"findings,omitempty"`
+	// The check covers the events that were stored when this was the head, including the scheduled ones.
+	UntilPosition *Position `protobuf:"bytes,3,opt,name=until_position,json=untilPosition,proto3" json:"until_position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckQueryResponse) Reset() {
 	*x = CheckQueryResponse{}
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[18]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1259,7 +1398,7 @@ func (x *CheckQueryResponse) String() string {
 func (*CheckQueryResponse) ProtoMessage() {}
 
 func (x *CheckQueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[18]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1272,7 +1411,7 @@ func (x *CheckQueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckQueryResponse.ProtoReflect.Descriptor instead.
 func (*CheckQueryResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{18}
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CheckQueryResponse) GetComplete() bool {
@@ -1285,6 +1424,13 @@ func (x *CheckQueryResponse) GetComplete() bool {
 func (x *CheckQueryResponse) GetFindings() []*QueryFinding {
 	if x != nil {
 		return x.Findings
+	}
+	return nil
+}
+
+func (x *CheckQueryResponse) GetUntilPosition() *Position {
+	if x != nil {
+		return x.UntilPosition
 	}
 	return nil
 }
@@ -1305,7 +1451,7 @@ type QueryFinding struct {
 
 func (x *QueryFinding) Reset() {
 	*x = QueryFinding{}
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[19]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1317,7 +1463,7 @@ func (x *QueryFinding) String() string {
 func (*QueryFinding) ProtoMessage() {}
 
 func (x *QueryFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_types_proto_msgTypes[19]
+	mi := &file_tidemark_v1_event_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1330,7 +1476,7 @@ func (x *QueryFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryFinding.ProtoReflect.Descriptor instead.
 func (*QueryFinding) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{19}
+	return file_tidemark_v1_event_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *QueryFinding) GetEventType() string {
@@ -1372,14 +1518,15 @@ var File_tidemark_v1_event_types_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_event_types_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtidemark/v1/event_types.proto\x12\vtidemark.v1\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xbe\x01\n" +
+	"\x1dtidemark/v1/event_types.proto\x12\vtidemark.v1\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xe5\x01\n" +
 	"\x15ListEventTypesRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x1d\n" +
 	"\n" +
 	"from_token\x18\x02 \x01(\tR\tfromToken\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12>\n" +
 	"\vconsistency\x18\x04 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\x12\x14\n" +
-	"\x05fresh\x18\x05 \x01(\bR\x05fresh\"\xa6\x03\n" +
+	"\x05fresh\x18\x05 \x01(\bR\x05fresh\x12%\n" +
+	"\x0ewith_scheduled\x18\x06 \x01(\bR\rwithScheduled\"\xd4\x03\n" +
 	"\x16ListEventTypesResponse\x123\n" +
 	"\x05types\x18\x01 \x03(\v2\x1d.tidemark.v1.EventTypeSummaryR\x05types\x12\x1d\n" +
 	"\n" +
@@ -1392,14 +1539,17 @@ const file_tidemark_v1_event_types_proto_rawDesc = "" +
 	"\revents_stored\x18\a \x01(\x04R\feventsStored\x12'\n" +
 	"\x0fevents_unlisted\x18\b \x01(\x04R\x0eeventsUnlisted\x125\n" +
 	"\n" +
-	"read_state\x18\t \x01(\v2\x16.tidemark.v1.ReadStateR\treadState\"\x93\x02\n" +
+	"read_state\x18\t \x01(\v2\x16.tidemark.v1.ReadStateR\treadState\x12,\n" +
+	"\x12has_more_scheduled\x18\n" +
+	" \x01(\bR\x10hasMoreScheduled\"\xb1\x02\n" +
 	"\x10EventTypeSummary\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06events\x18\x02 \x01(\x04R\x06events\x12<\n" +
 	"\x0efirst_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\rfirstPosition\x12:\n" +
 	"\rlast_position\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\flastPosition\x121\n" +
 	"\x06fields\x18\x05 \x03(\v2\x19.tidemark.v1.FieldSummaryR\x06fields\x12&\n" +
-	"\x0fhas_more_fields\x18\x06 \x01(\bR\rhasMoreFields\"\xc0\x01\n" +
+	"\x0fhas_more_fields\x18\x06 \x01(\bR\rhasMoreFields\x12\x1c\n" +
+	"\tscheduled\x18\a \x01(\x04R\tscheduled\"\xc0\x01\n" +
 	"\fFieldSummary\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06events\x18\x02 \x01(\x04R\x06events\x12\x18\n" +
@@ -1415,11 +1565,12 @@ const file_tidemark_v1_event_types_proto_rawDesc = "" +
 	"event_type\x18\x01 \x01(\tR\teventType\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\tR\x06schema\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\rR\x06number\x12\x18\n" +
-	"\aretired\x18\x04 \x01(\bR\aretired\"\x84\x01\n" +
+	"\aretired\x18\x04 \x01(\bR\aretired\"\x9e\x01\n" +
 	"\x15DeclareSchemasRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x126\n" +
 	"\aschemas\x18\x02 \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\x98\x01\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x18\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\x98\x01\n" +
 	"\x16DeclareSchemasResponse\x125\n" +
 	"\aschemas\x18\x01 \x03(\v2\x1b.tidemark.v1.DeclaredSchemaR\aschemas\x12+\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x17.tidemark.v1.SchemaModeR\x04mode\x12\x1a\n" +
@@ -1429,21 +1580,29 @@ const file_tidemark_v1_event_types_proto_rawDesc = "" +
 	"event_type\x18\x01 \x01(\tR\teventType\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x15\n" +
 	"\x06is_new\x18\x03 \x01(\bR\x05isNew\x12\x18\n" +
-	"\aretired\x18\x04 \x01(\bR\aretired\"|\n" +
+	"\aretired\x18\x04 \x01(\bR\aretired\"\x98\x01\n" +
 	"\x13RetireSchemaRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\x02 \x01(\tR\teventType\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\rR\x06number\x12\x12\n" +
-	"\x04undo\x18\x04 \x01(\bR\x04undo\"2\n" +
+	"\x04undo\x18\x04 \x01(\bR\x04undo\x12\x1a\n" +
+	"\bwithdraw\x18\x05 \x01(\bR\bwithdraw\"P\n" +
 	"\x14RetireSchemaResponse\x12\x1a\n" +
-	"\baccepted\x18\x01 \x03(\rR\baccepted\"m\n" +
+	"\baccepted\x18\x01 \x03(\rR\baccepted\x12\x1c\n" +
+	"\twithdrawn\x18\x02 \x01(\tR\twithdrawn\"\xaa\x01\n" +
 	"\x14SetSchemaModeRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x120\n" +
-	"\x04mode\x18\x02 \x01(\x0e2\x17.tidemark.v1.SchemaModeH\x00R\x04mode\x88\x01\x01B\a\n" +
-	"\x05_mode\"3\n" +
+	"\x04mode\x18\x02 \x01(\x0e2\x17.tidemark.v1.SchemaModeH\x00R\x04mode\x88\x01\x01\x12;\n" +
+	"\bprogress\x18\x03 \x01(\v2\x1f.tidemark.v1.SchemaModeProgressR\bprogressB\a\n" +
+	"\x05_mode\"p\n" +
 	"\x15SetSchemaModeResponse\x12\x1a\n" +
-	"\bcomplete\x18\x01 \x01(\bR\bcomplete\"\xc4\x01\n" +
+	"\bcomplete\x18\x01 \x01(\bR\bcomplete\x12;\n" +
+	"\bprogress\x18\x02 \x01(\v2\x1f.tidemark.v1.SchemaModeProgressR\bprogress\"\xa7\x01\n" +
+	"\x12SchemaModeProgress\x12<\n" +
+	"\x0euntil_position\x18\x01 \x01(\v2\x15.tidemark.v1.PositionR\runtilPosition\x12A\n" +
+	"\rprevious_mode\x18\x02 \x01(\x0e2\x17.tidemark.v1.SchemaModeH\x00R\fpreviousMode\x88\x01\x01B\x10\n" +
+	"\x0e_previous_mode\"\xc4\x01\n" +
 	"\x12ListSchemasRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x1d\n" +
 	"\n" +
@@ -1465,14 +1624,16 @@ const file_tidemark_v1_event_types_proto_rawDesc = "" +
 	"\arefused\x18\x01 \x03(\v2\x19.tidemark.v1.RefusedEventR\arefused\"6\n" +
 	"\fRefusedEvent\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x10\n" +
-	"\x03why\x18\x02 \x01(\tR\x03why\"\x91\x01\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why\"\xcf\x01\n" +
 	"\x11CheckQueryRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12(\n" +
 	"\x05query\x18\x02 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x126\n" +
-	"\aschemas\x18\x03 \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\"g\n" +
+	"\aschemas\x18\x03 \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\x12<\n" +
+	"\x0euntil_position\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\runtilPosition\"\xa5\x01\n" +
 	"\x12CheckQueryResponse\x12\x1a\n" +
 	"\bcomplete\x18\x01 \x01(\bR\bcomplete\x125\n" +
-	"\bfindings\x18\x02 \x03(\v2\x19.tidemark.v1.QueryFindingR\bfindings\"\x92\x01\n" +
+	"\bfindings\x18\x02 \x03(\v2\x19.tidemark.v1.QueryFindingR\bfindings\x12<\n" +
+	"\x0euntil_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\runtilPosition\"\x92\x01\n" +
 	"\fQueryFinding\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\x01 \x01(\tR\teventType\x12\x14\n" +
@@ -1503,7 +1664,7 @@ func file_tidemark_v1_event_types_proto_rawDescGZIP() []byte {
 	return file_tidemark_v1_event_types_proto_rawDescData
 }
 
-var file_tidemark_v1_event_types_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_tidemark_v1_event_types_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_tidemark_v1_event_types_proto_goTypes = []any{
 	(*ListEventTypesRequest)(nil),  // 0: tidemark.v1.ListEventTypesRequest
 	(*ListEventTypesResponse)(nil), // 1: tidemark.v1.ListEventTypesResponse
@@ -1517,63 +1678,70 @@ var file_tidemark_v1_event_types_proto_goTypes = []any{
 	(*RetireSchemaResponse)(nil),   // 9: tidemark.v1.RetireSchemaResponse
 	(*SetSchemaModeRequest)(nil),   // 10: tidemark.v1.SetSchemaModeRequest
 	(*SetSchemaModeResponse)(nil),  // 11: tidemark.v1.SetSchemaModeResponse
-	(*ListSchemasRequest)(nil),     // 12: tidemark.v1.ListSchemasRequest
-	(*ListSchemasResponse)(nil),    // 13: tidemark.v1.ListSchemasResponse
-	(*ValidateEventsRequest)(nil),  // 14: tidemark.v1.ValidateEventsRequest
-	(*ValidateEventsResponse)(nil), // 15: tidemark.v1.ValidateEventsResponse
-	(*RefusedEvent)(nil),           // 16: tidemark.v1.RefusedEvent
-	(*CheckQueryRequest)(nil),      // 17: tidemark.v1.CheckQueryRequest
-	(*CheckQueryResponse)(nil),     // 18: tidemark.v1.CheckQueryResponse
-	(*QueryFinding)(nil),           // 19: tidemark.v1.QueryFinding
-	(*ReadConsistency)(nil),        // 20: tidemark.v1.ReadConsistency
-	(*Position)(nil),               // 21: tidemark.v1.Position
-	(*ReadState)(nil),              // 22: tidemark.v1.ReadState
-	(SchemaMode)(0),                // 23: tidemark.v1.SchemaMode
-	(*EventToSave)(nil),            // 24: tidemark.v1.EventToSave
-	(*Observation)(nil),            // 25: tidemark.v1.Observation
-	(*Query)(nil),                  // 26: tidemark.v1.Query
+	(*SchemaModeProgress)(nil),     // 12: tidemark.v1.SchemaModeProgress
+	(*ListSchemasRequest)(nil),     // 13: tidemark.v1.ListSchemasRequest
+	(*ListSchemasResponse)(nil),    // 14: tidemark.v1.ListSchemasResponse
+	(*ValidateEventsRequest)(nil),  // 15: tidemark.v1.ValidateEventsRequest
+	(*ValidateEventsResponse)(nil), // 16: tidemark.v1.ValidateEventsResponse
+	(*RefusedEvent)(nil),           // 17: tidemark.v1.RefusedEvent
+	(*CheckQueryRequest)(nil),      // 18: tidemark.v1.CheckQueryRequest
+	(*CheckQueryResponse)(nil),     // 19: tidemark.v1.CheckQueryResponse
+	(*QueryFinding)(nil),           // 20: tidemark.v1.QueryFinding
+	(*ReadConsistency)(nil),        // 21: tidemark.v1.ReadConsistency
+	(*Position)(nil),               // 22: tidemark.v1.Position
+	(*ReadState)(nil),              // 23: tidemark.v1.ReadState
+	(SchemaMode)(0),                // 24: tidemark.v1.SchemaMode
+	(*EventToSave)(nil),            // 25: tidemark.v1.EventToSave
+	(*Observation)(nil),            // 26: tidemark.v1.Observation
+	(*Query)(nil),                  // 27: tidemark.v1.Query
 }
 var file_tidemark_v1_event_types_proto_depIdxs = []int32{
-	20, // 0: tidemark.v1.ListEventTypesRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	21, // 0: tidemark.v1.ListEventTypesRequest.consistency:type_name -> tidemark.v1.ReadConsistency
 	2,  // 1: tidemark.v1.ListEventTypesResponse.types:type_name -> tidemark.v1.EventTypeSummary
-	21, // 2: tidemark.v1.ListEventTypesResponse.counted_after:type_name -> tidemark.v1.Position
-	21, // 3: tidemark.v1.ListEventTypesResponse.counted_to:type_name -> tidemark.v1.Position
-	22, // 4: tidemark.v1.ListEventTypesResponse.read_state:type_name -> tidemark.v1.ReadState
-	21, // 5: tidemark.v1.EventTypeSummary.first_position:type_name -> tidemark.v1.Position
-	21, // 6: tidemark.v1.EventTypeSummary.last_position:type_name -> tidemark.v1.Position
+	22, // 2: tidemark.v1.ListEventTypesResponse.counted_after:type_name -> tidemark.v1.Position
+	22, // 3: tidemark.v1.ListEventTypesResponse.counted_to:type_name -> tidemark.v1.Position
+	23, // 4: tidemark.v1.ListEventTypesResponse.read_state:type_name -> tidemark.v1.ReadState
+	22, // 5: tidemark.v1.EventTypeSummary.first_position:type_name -> tidemark.v1.Position
+	22, // 6: tidemark.v1.EventTypeSummary.last_position:type_name -> tidemark.v1.Position
 	3,  // 7: tidemark.v1.EventTypeSummary.fields:type_name -> tidemark.v1.FieldSummary
 	4,  // 8: tidemark.v1.DeclareSchemasRequest.schemas:type_name -> tidemark.v1.EventTypeSchema
 	7,  // 9: tidemark.v1.DeclareSchemasResponse.schemas:type_name -> tidemark.v1.DeclaredSchema
-	23, // 10: tidemark.v1.DeclareSchemasResponse.mode:type_name -> tidemark.v1.SchemaMode
-	23, // 11: tidemark.v1.SetSchemaModeRequest.mode:type_name -> tidemark.v1.SchemaMode
-	20, // 12: tidemark.v1.ListSchemasRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	4,  // 13: tidemark.v1.ListSchemasResponse.schemas:type_name -> tidemark.v1.EventTypeSchema
-	23, // 14: tidemark.v1.ListSchemasResponse.mode:type_name -> tidemark.v1.SchemaMode
-	24, // 15: tidemark.v1.ValidateEventsRequest.events:type_name -> tidemark.v1.EventToSave
-	25, // 16: tidemark.v1.ValidateEventsRequest.consistency:type_name -> tidemark.v1.Observation
-	16, // 17: tidemark.v1.ValidateEventsResponse.refused:type_name -> tidemark.v1.RefusedEvent
-	26, // 18: tidemark.v1.CheckQueryRequest.query:type_name -> tidemark.v1.Query
-	4,  // 19: tidemark.v1.CheckQueryRequest.schemas:type_name -> tidemark.v1.EventTypeSchema
-	19, // 20: tidemark.v1.CheckQueryResponse.findings:type_name -> tidemark.v1.QueryFinding
-	0,  // 21: tidemark.v1.EventTypes.ListEventTypes:input_type -> tidemark.v1.ListEventTypesRequest
-	5,  // 22: tidemark.v1.EventTypes.DeclareSchemas:input_type -> tidemark.v1.DeclareSchemasRequest
-	8,  // 23: tidemark.v1.EventTypes.RetireSchema:input_type -> tidemark.v1.RetireSchemaRequest
-	10, // 24: tidemark.v1.EventTypes.SetSchemaMode:input_type -> tidemark.v1.SetSchemaModeRequest
-	12, // 25: tidemark.v1.EventTypes.ListSchemas:input_type -> tidemark.v1.ListSchemasRequest
-	14, // 26: tidemark.v1.EventTypes.ValidateEvents:input_type -> tidemark.v1.ValidateEventsRequest
-	17, // 27: tidemark.v1.EventTypes.CheckQuery:input_type -> tidemark.v1.CheckQueryRequest
-	1,  // 28: tidemark.v1.EventTypes.ListEventTypes:output_type -> tidemark.v1.ListEventTypesResponse
-	6,  // 29: tidemark.v1.EventTypes.DeclareSchemas:output_type -> tidemark.v1.DeclareSchemasResponse
-	9,  // 30: tidemark.v1.EventTypes.RetireSchema:output_type -> tidemark.v1.RetireSchemaResponse
-	11, // 31: tidemark.v1.EventTypes.SetSchemaMode:output_type -> tidemark.v1.SetSchemaModeResponse
-	13, // 32: tidemark.v1.EventTypes.ListSchemas:output_type -> tidemark.v1.ListSchemasResponse
-	15, // 33: tidemark.v1.EventTypes.ValidateEvents:output_type -> tidemark.v1.ValidateEventsResponse
-	18, // 34: tidemark.v1.EventTypes.CheckQuery:output_type -> tidemark.v1.CheckQueryResponse
-	28, // [28:35] is the sub-list for method output_type
-	21, // [21:28] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	24, // 10: tidemark.v1.DeclareSchemasResponse.mode:type_name -> tidemark.v1.SchemaMode
+	24, // 11: tidemark.v1.SetSchemaModeRequest.mode:type_name -> tidemark.v1.SchemaMode
+	12, // 12: tidemark.v1.SetSchemaModeRequest.progress:type_name -> tidemark.v1.SchemaModeProgress
+	12, // 13: tidemark.v1.SetSchemaModeResponse.progress:type_name -> tidemark.v1.SchemaModeProgress
+	22, // 14: tidemark.v1.SchemaModeProgress.until_position:type_name -> tidemark.v1.Position
+	24, // 15: tidemark.v1.SchemaModeProgress.previous_mode:type_name -> tidemark.v1.SchemaMode
+	21, // 16: tidemark.v1.ListSchemasRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	4,  // 17: tidemark.v1.ListSchemasResponse.schemas:type_name -> tidemark.v1.EventTypeSchema
+	24, // 18: tidemark.v1.ListSchemasResponse.mode:type_name -> tidemark.v1.SchemaMode
+	25, // 19: tidemark.v1.ValidateEventsRequest.events:type_name -> tidemark.v1.EventToSave
+	26, // 20: tidemark.v1.ValidateEventsRequest.consistency:type_name -> tidemark.v1.Observation
+	17, // 21: tidemark.v1.ValidateEventsResponse.refused:type_name -> tidemark.v1.RefusedEvent
+	27, // 22: tidemark.v1.CheckQueryRequest.query:type_name -> tidemark.v1.Query
+	4,  // 23: tidemark.v1.CheckQueryRequest.schemas:type_name -> tidemark.v1.EventTypeSchema
+	22, // 24: tidemark.v1.CheckQueryRequest.until_position:type_name -> tidemark.v1.Position
+	20, // 25: tidemark.v1.CheckQueryResponse.findings:type_name -> tidemark.v1.QueryFinding
+	22, // 26: tidemark.v1.CheckQueryResponse.until_position:type_name -> tidemark.v1.Position
+	0,  // 27: tidemark.v1.EventTypes.ListEventTypes:input_type -> tidemark.v1.ListEventTypesRequest
+	5,  // 28: tidemark.v1.EventTypes.DeclareSchemas:input_type -> tidemark.v1.DeclareSchemasRequest
+	8,  // 29: tidemark.v1.EventTypes.RetireSchema:input_type -> tidemark.v1.RetireSchemaRequest
+	10, // 30: tidemark.v1.EventTypes.SetSchemaMode:input_type -> tidemark.v1.SetSchemaModeRequest
+	13, // 31: tidemark.v1.EventTypes.ListSchemas:input_type -> tidemark.v1.ListSchemasRequest
+	15, // 32: tidemark.v1.EventTypes.ValidateEvents:input_type -> tidemark.v1.ValidateEventsRequest
+	18, // 33: tidemark.v1.EventTypes.CheckQuery:input_type -> tidemark.v1.CheckQueryRequest
+	1,  // 34: tidemark.v1.EventTypes.ListEventTypes:output_type -> tidemark.v1.ListEventTypesResponse
+	6,  // 35: tidemark.v1.EventTypes.DeclareSchemas:output_type -> tidemark.v1.DeclareSchemasResponse
+	9,  // 36: tidemark.v1.EventTypes.RetireSchema:output_type -> tidemark.v1.RetireSchemaResponse
+	11, // 37: tidemark.v1.EventTypes.SetSchemaMode:output_type -> tidemark.v1.SetSchemaModeResponse
+	14, // 38: tidemark.v1.EventTypes.ListSchemas:output_type -> tidemark.v1.ListSchemasResponse
+	16, // 39: tidemark.v1.EventTypes.ValidateEvents:output_type -> tidemark.v1.ValidateEventsResponse
+	19, // 40: tidemark.v1.EventTypes.CheckQuery:output_type -> tidemark.v1.CheckQueryResponse
+	34, // [34:41] is the sub-list for method output_type
+	27, // [27:34] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_event_types_proto_init() }
@@ -1585,13 +1753,14 @@ func file_tidemark_v1_event_types_proto_init() {
 	file_tidemark_v1_event_store_proto_init()
 	file_tidemark_v1_types_proto_init()
 	file_tidemark_v1_event_types_proto_msgTypes[10].OneofWrappers = []any{}
+	file_tidemark_v1_event_types_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_event_types_proto_rawDesc), len(file_tidemark_v1_event_types_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

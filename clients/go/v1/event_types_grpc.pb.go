@@ -40,7 +40,7 @@ type EventTypesClient interface {
 	ListEventTypes(ctx context.Context, in *ListEventTypesRequest, opts ...grpc.CallOption) (*ListEventTypesResponse, error)
 	// Adds each schema to those that its type accepts, unless an equal one is there. If one is invalid, none is added.
 	DeclareSchemas(ctx context.Context, in *DeclareSchemasRequest, opts ...grpc.CallOption) (*DeclareSchemasResponse, error)
-	// Stops accepting a schema.
+	// Stops accepting a schema, or withdraws it.
 	RetireSchema(ctx context.Context, in *RetireSchemaRequest, opts ...grpc.CallOption) (*RetireSchemaResponse, error)
 	// Sets what the schemas do. STRICT needs each stored type and name to be in a schema.
 	SetSchemaMode(ctx context.Context, in *SetSchemaModeRequest, opts ...grpc.CallOption) (*SetSchemaModeResponse, error)
@@ -143,7 +143,7 @@ type EventTypesServer interface {
 	ListEventTypes(context.Context, *ListEventTypesRequest) (*ListEventTypesResponse, error)
 	// Adds each schema to those that its type accepts, unless an equal one is there. If one is invalid, none is added.
 	DeclareSchemas(context.Context, *DeclareSchemasRequest) (*DeclareSchemasResponse, error)
-	// Stops accepting a schema.
+	// Stops accepting a schema, or withdraws it.
 	RetireSchema(context.Context, *RetireSchemaRequest) (*RetireSchemaResponse, error)
 	// Sets what the schemas do. STRICT needs each stored type and name to be in a schema.
 	SetSchemaMode(context.Context, *SetSchemaModeRequest) (*SetSchemaModeResponse, error)

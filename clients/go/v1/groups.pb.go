@@ -646,7 +646,7 @@ func (x *ChangeGroupQueryRequest) GetConfirm() bool {
 type ChangeGroupQueryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Events of the backlog that the new query does not match. They are not delivered.
+	// Events of the backlog, and scheduled ones, that the new query does not match. They are not delivered.
 	Dropped uint64 `protobuf:"varint,2,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// Events up to the floor that only the new query matches. Only a rewind delivers them.
 	Passed uint64 `protobuf:"varint,3,opt,name=passed,proto3" json:"passed,omitempty"`

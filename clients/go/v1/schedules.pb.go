@@ -99,8 +99,10 @@ type ListScheduledResponse struct {
 	// Where the next page begins; absent on the last page.
 	NextPosition *Position `protobuf:"bytes,2,opt,name=next_position,json=nextPosition,proto3" json:"next_position,omitempty"`
 	// Number of scheduled events in the whole boundary. It may include events that happened a moment ago.
-	Scheduled     uint64     `protobuf:"varint,3,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
-	ReadState     *ReadState `protobuf:"bytes,4,opt,name=read_state,json=readState,proto3" json:"read_state,omitempty"`
+	Scheduled uint64     `protobuf:"varint,3,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	ReadState *ReadState `protobuf:"bytes,4,opt,name=read_state,json=readState,proto3" json:"read_state,omitempty"`
+	// Where the last scheduled event stands. A listing has all that were there at its first page once `next_position` is after this.
+	LastPosition  *Position `protobuf:"bytes,5,opt,name=last_position,json=lastPosition,proto3" json:"last_position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -159,6 +161,13 @@ func (x *ListScheduledResponse) GetScheduled() uint64 {
 func (x *ListScheduledResponse) GetReadState() *ReadState {
 	if x != nil {
 		return x.ReadState
+	}
+	return nil
+}
+
+func (x *ListScheduledResponse) GetLastPosition() *Position {
+	if x != nil {
+		return x.LastPosition
 	}
 	return nil
 }
@@ -616,13 +625,14 @@ const file_tidemark_v1_schedules_proto_rawDesc = "" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12:\n" +
 	"\rfrom_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\ffromPosition\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12>\n" +
-	"\vconsistency\x18\x04 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\"\xd4\x01\n" +
+	"\vconsistency\x18\x04 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\"\x90\x02\n" +
 	"\x15ListScheduledResponse\x12*\n" +
 	"\x06events\x18\x01 \x03(\v2\x12.tidemark.v1.EventR\x06events\x12:\n" +
 	"\rnext_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\fnextPosition\x12\x1c\n" +
 	"\tscheduled\x18\x03 \x01(\x04R\tscheduled\x125\n" +
 	"\n" +
-	"read_state\x18\x04 \x01(\v2\x16.tidemark.v1.ReadStateR\treadState\"\x7f\n" +
+	"read_state\x18\x04 \x01(\v2\x16.tidemark.v1.ReadStateR\treadState\x12:\n" +
+	"\rlast_position\x18\x05 \x01(\v2\x15.tidemark.v1.PositionR\flastPosition\"\x7f\n" +
 	"\x16CancelScheduledRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\bposition\x12\x16\n" +
@@ -692,29 +702,30 @@ var file_tidemark_v1_schedules_proto_depIdxs = []int32{
 	11, // 2: tidemark.v1.ListScheduledResponse.events:type_name -> tidemark.v1.Event
 	9,  // 3: tidemark.v1.ListScheduledResponse.next_position:type_name -> tidemark.v1.Position
 	12, // 4: tidemark.v1.ListScheduledResponse.read_state:type_name -> tidemark.v1.ReadState
-	9,  // 5: tidemark.v1.CancelScheduledRequest.position:type_name -> tidemark.v1.Position
-	13, // 6: tidemark.v1.CancelScheduledResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	9,  // 7: tidemark.v1.RescheduleScheduledRequest.position:type_name -> tidemark.v1.Position
-	9,  // 8: tidemark.v1.RescheduleScheduledResponse.position:type_name -> tidemark.v1.Position
-	10, // 9: tidemark.v1.GetScheduledOutcomeRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	14, // 10: tidemark.v1.GetScheduledOutcomeResponse.pending:type_name -> google.protobuf.Timestamp
-	9,  // 11: tidemark.v1.GetScheduledOutcomeResponse.happened:type_name -> tidemark.v1.Position
-	15, // 12: tidemark.v1.GetScheduledOutcomeResponse.dropped:type_name -> tidemark.v1.ContextConflict
-	8,  // 13: tidemark.v1.GetScheduledOutcomeResponse.cancelled:type_name -> tidemark.v1.Cancelled
-	12, // 14: tidemark.v1.GetScheduledOutcomeResponse.read_state:type_name -> tidemark.v1.ReadState
-	0,  // 15: tidemark.v1.Schedules.ListScheduled:input_type -> tidemark.v1.ListScheduledRequest
-	2,  // 16: tidemark.v1.Schedules.CancelScheduled:input_type -> tidemark.v1.CancelScheduledRequest
-	4,  // 17: tidemark.v1.Schedules.RescheduleScheduled:input_type -> tidemark.v1.RescheduleScheduledRequest
-	6,  // 18: tidemark.v1.Schedules.GetScheduledOutcome:input_type -> tidemark.v1.GetScheduledOutcomeRequest
-	1,  // 19: tidemark.v1.Schedules.ListScheduled:output_type -> tidemark.v1.ListScheduledResponse
-	3,  // 20: tidemark.v1.Schedules.CancelScheduled:output_type -> tidemark.v1.CancelScheduledResponse
-	5,  // 21: tidemark.v1.Schedules.RescheduleScheduled:output_type -> tidemark.v1.RescheduleScheduledResponse
-	7,  // 22: tidemark.v1.Schedules.GetScheduledOutcome:output_type -> tidemark.v1.GetScheduledOutcomeResponse
-	19, // [19:23] is the sub-list for method output_type
-	15, // [15:19] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	9,  // 5: tidemark.v1.ListScheduledResponse.last_position:type_name -> tidemark.v1.Position
+	9,  // 6: tidemark.v1.CancelScheduledRequest.position:type_name -> tidemark.v1.Position
+	13, // 7: tidemark.v1.CancelScheduledResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	9,  // 8: tidemark.v1.RescheduleScheduledRequest.position:type_name -> tidemark.v1.Position
+	9,  // 9: tidemark.v1.RescheduleScheduledResponse.position:type_name -> tidemark.v1.Position
+	10, // 10: tidemark.v1.GetScheduledOutcomeRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	14, // 11: tidemark.v1.GetScheduledOutcomeResponse.pending:type_name -> google.protobuf.Timestamp
+	9,  // 12: tidemark.v1.GetScheduledOutcomeResponse.happened:type_name -> tidemark.v1.Position
+	15, // 13: tidemark.v1.GetScheduledOutcomeResponse.dropped:type_name -> tidemark.v1.ContextConflict
+	8,  // 14: tidemark.v1.GetScheduledOutcomeResponse.cancelled:type_name -> tidemark.v1.Cancelled
+	12, // 15: tidemark.v1.GetScheduledOutcomeResponse.read_state:type_name -> tidemark.v1.ReadState
+	0,  // 16: tidemark.v1.Schedules.ListScheduled:input_type -> tidemark.v1.ListScheduledRequest
+	2,  // 17: tidemark.v1.Schedules.CancelScheduled:input_type -> tidemark.v1.CancelScheduledRequest
+	4,  // 18: tidemark.v1.Schedules.RescheduleScheduled:input_type -> tidemark.v1.RescheduleScheduledRequest
+	6,  // 19: tidemark.v1.Schedules.GetScheduledOutcome:input_type -> tidemark.v1.GetScheduledOutcomeRequest
+	1,  // 20: tidemark.v1.Schedules.ListScheduled:output_type -> tidemark.v1.ListScheduledResponse
+	3,  // 21: tidemark.v1.Schedules.CancelScheduled:output_type -> tidemark.v1.CancelScheduledResponse
+	5,  // 22: tidemark.v1.Schedules.RescheduleScheduled:output_type -> tidemark.v1.RescheduleScheduledResponse
+	7,  // 23: tidemark.v1.Schedules.GetScheduledOutcome:output_type -> tidemark.v1.GetScheduledOutcomeResponse
+	20, // [20:24] is the sub-list for method output_type
+	16, // [16:20] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_schedules_proto_init() }

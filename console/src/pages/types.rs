@@ -6,7 +6,7 @@ use tidemark_proto::{
     ApiError,
     query_text::{criterion_text, name_text, observed_text},
     text::{
-        event_types::{NEEDS_UPGRADE, is_outdated, json_types, mode_text, schema_label, unlisted},
+        event_types::{NEEDS_UPGRADE, events, is_outdated, json_types, mode_text, schema_label, unlisted},
         figures::{counted, grouped},
     },
     v1::{self, Criterion, Tag},
@@ -36,6 +36,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         count: ROWS,
         consistency: visit.consistency(),
         fresh,
+        with_scheduled: true,
     };
     let body = match visit.call(request).await {
         // Otherwise each refresh of the page would begin again.
@@ -84,7 +85,7 @@ fn row(boundary: &str, summary: &v1::EventTypeSummary) -> [Markup; 4] {
     let event = |position: Option<v1::Position>| links::event(boundary, position.unwrap_or_default());
     cells![
         { a data-row data-suggest=(query) href=(links::with(&links::boundary(boundary), &[("q", &query)])) { (summary.name) } },
-        { (grouped(summary.events)) },
+        { (events(summary)) },
         {
             @for field in &summary.fields {
                 @let name = name_text(&field.name);
@@ -95,7 +96,11 @@ fn row(boundary: &str, summary: &v1::EventTypeSummary) -> [Markup; 4] {
             }
             @if summary.has_more_fields { p.muted { "and more, whose names are too many or too long to list" } }
         },
-        { a href=(event(summary.first_position)) { "First event" } " · " a href=(event(summary.last_position)) { "Last event" } },
+        {
+            @if summary.first_position.is_some() {
+                a href=(event(summary.first_position)) { "First event" } " · " a href=(event(summary.last_position)) { "Last event" }
+            }
+        },
     ]
 }
 

@@ -1,5 +1,7 @@
 //! What a boundary contains, on real nodes.
 
+mod disclosure;
+mod renames;
 mod schemas;
 pub mod strict;
 

@@ -39,6 +39,18 @@ impl Shell {
         printed
     }
 
+    pub async fn prints(&self, line: &str, part: &str) {
+        let printed = self.ok(line).await;
+        assert!(printed.contains(part), "{line}: {printed}");
+    }
+
+    pub async fn with_server() -> (Self, Child) {
+        let shell = Self::new();
+        let server = shell.server("--engine sqlite --data-dir data");
+        shell.logs("serving clients").await;
+        (shell, server)
+    }
+
     pub async fn fails(&self, line: &str, why: &str) {
         let (succeeds, printed) = self.run(line).await;
         assert!(!succeeds && printed.contains(why), "{line}: {printed}");

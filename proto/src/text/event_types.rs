@@ -45,14 +45,28 @@ pub fn schema_label(schema: &v1::EventTypeSchema) -> String {
     format!("{}{}", schema.number, if schema.retired { " (retired)" } else { "" })
 }
 
-/// Says that there are more types than `list` has.
+/// The number of events, such as `12 (2 scheduled)`.
+pub fn events(summary: &v1::EventTypeSummary) -> String {
+    match summary.scheduled {
+        0 => grouped(summary.events),
+        scheduled => format!("{} ({} scheduled)", grouped(summary.events), grouped(scheduled)),
+    }
+}
+
+/// Says that there are more types or scheduled events than `list` has.
 pub fn unlisted(list: &v1::ListEventTypesResponse) -> Option<String> {
-    (list.events_unlisted > 0).then(|| {
-        format!(
-            "the boundary has too many types: the list leaves out {}",
-            counted(list.events_unlisted, "event")
-        )
-    })
+    (list.events_unlisted > 0)
+        .then(|| {
+            format!(
+                "the boundary has too many types: the list leaves out {}",
+                counted(list.events_unlisted, "event")
+            )
+        })
+        .or_else(|| {
+            list.has_more_scheduled.then(|| {
+                "the list has only the first scheduled events; `tidemark type check` reads all".to_owned()
+            })
+        })
 }
 
 /// Whether `list` is known to include events that the boundary no longer has.

@@ -85,6 +85,16 @@ pub fn problems(cluster: &GetClusterInfoResponse, now_ms: u64) -> Vec<Problem> {
     problems.extend(
         [replicated_clock(cluster), held_removal(cluster), unfinished_upgrade(cluster)].into_iter().flatten(),
     );
+    let boundaries = cluster.members.iter().flat_map(|member| &member.boundaries_with_unknown_names);
+    problems.extend(std::collections::BTreeSet::from_iter(boundaries).into_iter().map(|boundary| {
+        Problem::new(
+            Severity::Warning,
+            format!("the strict boundary {boundary} has stored a field or an attribute that no schema has"),
+            format!(
+                "If it is misspelt, conditions miss those events. `tidemark type check {boundary}` names it."
+            ),
+        )
+    }));
     problems.extend(super::archive::problems(cluster));
     problems.sort_by_key(|problem| problem.severity);
     problems

@@ -9,12 +9,21 @@ pub fn affects_neighbours(character: char) -> bool {
 
 /// Writes these characters as escapes, which mean the same in the strings of JSON and of queries.
 pub fn escaped(text: &str) -> Cow<'_, str> {
-    if !text.contains(affects_neighbours) {
+    escape(text, affects_neighbours)
+}
+
+/// As [`escaped`], and also the control characters other than line feed and tab, which could command a terminal.
+pub fn for_terminal(text: &str) -> Cow<'_, str> {
+    escape(text, |one| affects_neighbours(one) || one.is_control() && !matches!(one, '\n' | '\t'))
+}
+
+fn escape(text: &str, is_escaped: fn(char) -> bool) -> Cow<'_, str> {
+    if !text.contains(is_escaped) {
         return text.into();
     }
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
-        if affects_neighbours(character) {
+        if is_escaped(character) {
             shown += &format!("\\u{:04x}", u32::from(character));
         } else {
             shown.push(character);

@@ -37,7 +37,15 @@ pub fn removal(preview: &RetentionPreview) -> String {
         0 => String::new(),
         undelivered => format!(", {} of them undelivered", grouped(undelivered)),
     };
-    format!("{at_least}{} ({}){undelivered}", counted(preview.events, "event"), bytes(preview.bytes))
+    let scheduled = match preview.scheduled {
+        0 => String::new(),
+        scheduled => format!(" ({} still scheduled)", grouped(scheduled)),
+    };
+    format!(
+        "{at_least}{} ({}){undelivered}{scheduled}",
+        counted(preview.events, "event"),
+        bytes(preview.bytes)
+    )
 }
 
 /// What a boundary does with conditions, unless they see all events that it ever had.

@@ -2,16 +2,18 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod dialects;
 mod inference;
 mod limits;
+mod strict;
 mod validation;
 
-use tidemark_schema::{Schemas, Verdict, canonical};
+use tidemark_schema::{Schemas, Verdict, declared_form};
 
 fn compiled(all: &[&str]) -> Result<Schemas, String> {
     let mut schemas = Schemas::default();
     for text in all {
-        canonical(text).and_then(|text| schemas.add("T", &text, true)).map_err(|why| why.to_string())?;
+        declared_form(text).and_then(|text| schemas.add("T", &text, true)).map_err(|why| why.to_string())?;
     }
     Ok(schemas)
 }

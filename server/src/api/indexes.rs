@@ -2,7 +2,7 @@
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    BoundaryState, CreateIndexOutcome, DropIndexOutcome,
+    BoundaryState, CreateIndexOutcome, DropIndexOutcome, IndexDefinition, IndexField,
     command::{CreateIndex, DropIndex},
     index::{
         BoundaryIndexes, CreatedIndex, attribute_index_name,
@@ -34,10 +34,17 @@ impl Api {
     ) -> Result<v1::CreateIndexResponse, ApiError> {
         let definition = validate::create_index(&request, &self.limits)?;
         let index = definition.name.clone();
+        let IndexDefinition { fields, condition, .. } = definition.clone();
+        let checked = self.refuse_slip(&request.boundary, deadline, move |rules| {
+            let of_field = |field: &IndexField| {
+                Some(("definition.fields", rules.slip_of_field(&field.key, true, condition.as_ref())?))
+            };
+            let of_condition =
+                condition.as_ref().and_then(|query| Some(("definition.conditions", rules.slip_of(query)?)));
+            of_condition.or_else(|| fields.iter().find_map(of_field))
+        });
         // An index from before the boundary became strict stays as it is.
-        if let Err(slip) = self
-            .refuse_slip(&request.boundary, "definition.conditions", definition.condition.as_ref(), deadline)
-            .await
+        if let Err(slip) = checked.await
             && !self
                 .indexes(&request.boundary, ReadLevel::Local, deadline)
                 .await?
@@ -46,28 +53,35 @@ impl Api {
         {
             return Err(slip);
         }
+        let created = self.submit_index(&request.boundary, definition, deadline).await?;
+        // This node may lag and not have the index yet; then nothing is indexed.
+        let shown = self.indexes(&request.boundary, ReadLevel::Local, deadline).await.unwrap_or_default();
+        let shown = shown.into_iter().find(|shown| name_of(shown) == index);
+        let unbuilt = BackfillProgress::Building { events_scanned: 0, percent: 0 };
+        Ok(v1::CreateIndexResponse {
+            index: Some(shown.unwrap_or_else(|| created_message(&created, unbuilt))),
+        })
+    }
+
+    pub(super) async fn submit_index(
+        &self,
+        boundary: &str,
+        definition: IndexDefinition,
+        deadline: Instant,
+    ) -> Result<CreatedIndex, ApiError> {
         let make = |incarnation| {
             WriteRequest::Single(UnstampedCommand::CreateIndex(CreateIndex {
                 time_ms: 0,
                 event_id: EventId::ZERO,
-                boundary: BoundaryHash::of(&request.boundary),
+                boundary: BoundaryHash::of(boundary),
                 incarnation,
                 definition: definition.clone(),
             }))
         };
-        match self.change_index(&request.boundary, &index, deadline, make).await? {
+        match self.change_index(boundary, &definition.name, deadline, make).await? {
             WriteAnswer::CreateIndex(
                 CreateIndexOutcome::Created(created) | CreateIndexOutcome::AlreadyExists(created),
-            ) => {
-                // This node may lag and not have the index yet; then nothing is indexed.
-                let shown =
-                    self.indexes(&request.boundary, ReadLevel::Local, deadline).await.unwrap_or_default();
-                let shown = shown.into_iter().find(|shown| name_of(shown) == index);
-                let unbuilt = BackfillProgress::Building { events_scanned: 0, percent: 0 };
-                Ok(v1::CreateIndexResponse {
-                    index: Some(shown.unwrap_or_else(|| created_message(&created, unbuilt))),
-                })
-            }
+            ) => Ok(created),
             _ => Err(ApiError::Internal { what: "match a response to the creation of an index".to_owned() }),
         }
     }
@@ -124,9 +138,21 @@ impl Api {
         request: v1::ListIndexesRequest,
         deadline: Instant,
     ) -> Result<v1::ListIndexesResponse, ApiError> {
+        self.indexes_page(true, request, deadline).await
+    }
+
+    /// The index of an attribute is named after its key, which is event data: only a caller who `may_read` sees it.
+    pub(super) async fn indexes_page(
+        &self,
+        may_read: bool,
+        request: v1::ListIndexesRequest,
+        deadline: Instant,
+    ) -> Result<v1::ListIndexesResponse, ApiError> {
         validate::boundary_of(&request.boundary, &self.limits)?;
         let mut indexes = self.indexes(&request.boundary, ReadLevel::Linearizable, deadline).await?;
-        indexes.retain(|index| !index.built_in || request.include_built_in);
+        indexes.retain(|index| {
+            !index.built_in || request.include_built_in && (may_read || name_of(index) == type_index_name())
+        });
         indexes.retain(|index| order(name_of(index)) >= order(&request.from_name));
         indexes.sort_by(|a, b| order(name_of(a)).cmp(&order(name_of(b))));
         let (indexes, next) = self.page_size(request.count).take(indexes);

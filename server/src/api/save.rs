@@ -146,7 +146,7 @@ impl Api {
         let indexes = &save.observation_indexes;
         let submit = |boundary: Arc<Boundary>| {
             Arc::make_mut(&mut save.request).incarnation = boundary.revision();
-            let request = Arc::clone(&save.request);
+            let mut request = Arc::clone(&save.request);
             let suspect = self.reads.first_suspect(name, observed_positions(&request));
             async move {
                 if let Some(position) = suspect {
@@ -157,27 +157,36 @@ impl Api {
                 {
                     return write_result(outcome, name, conditional);
                 }
-                let misfits = match self.validator.pass_quickly(&boundary, &request) {
-                    Some(misfits) => misfits,
+                let passed = match self.validator.pass_quickly(&boundary, &request) {
+                    Some(passed) => passed,
                     None => {
                         match Box::pin(self.judge(&boundary, Arc::clone(&request), indexes.clone(), deadline))
                             .await?
                         {
-                            Ok(misfits) => misfits,
+                            Ok(passed) => passed,
                             Err(first) => return write_result(first, name, conditional),
                         }
                     }
                 };
-                match self.router.submit_traced(WriteRequest::Append(request), Some(trace), deadline).await? {
-                    WriteAnswer::Append(outcome) => {
-                        if misfits > 0 && matches!(outcome, AppendOutcome::Written(_)) {
-                            self.validator.report(name, misfits);
+                if let Some(guarded) = passed.guarded(&request).map(Arc::new) {
+                    request = guarded;
+                    Box::pin(self.keep_indexes_renamed(&boundary, deadline)).await;
+                }
+                let written = match self
+                    .router
+                    .submit_traced(WriteRequest::Append(request), Some(trace), deadline)
+                    .await
+                {
+                    Ok(WriteAnswer::Append(outcome)) => {
+                        if matches!(outcome, AppendOutcome::Written(_)) {
+                            self.validator.report(&boundary, &passed);
                         }
                         write_result(outcome, name, conditional)
                     }
-                    WriteAnswer::Refused(error) => Err(error),
-                    _ => Err(ApiError::Internal { what: "match a response to an append".to_owned() }),
-                }
+                    Ok(WriteAnswer::Refused(error)) | Err(error) => Err(error),
+                    Ok(_) => Err(ApiError::Internal { what: "match a response to an append".to_owned() }),
+                };
+                written.map_err(|error| self.blame_rename(error, &passed, indexes))
             }
         };
         let answer = self.reads.with_boundary_in(&[BoundaryState::Active], name, deadline, submit).await;

@@ -44,12 +44,18 @@ impl Api {
             let plain = read::read_scheduled(snapshot, boundary, page.from, most, &mut budget())?;
             let pending = read_pending(snapshot, boundary, page.from, most)?;
             let (events, next) = in_order_of_time(boundary, plain, pending, size)?;
-            Ok((events, next, counters(snapshot, boundary.hash())?.scheduled))
+            Ok((
+                events,
+                next,
+                read::last_upcoming(snapshot, boundary)?,
+                counters(snapshot, boundary.hash())?.scheduled,
+            ))
         });
-        let ((events, next, scheduled), read_state) = found.await?;
+        let ((events, next, last, scheduled), read_state) = found.await?;
         Ok(v1::ListScheduledResponse {
             events,
             next_position: next.map(position_to_message),
+            last_position: last.map(position_to_message),
             scheduled,
             read_state: Some(read_state),
         })

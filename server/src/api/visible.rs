@@ -11,6 +11,11 @@ use tokio::time::Instant;
 use super::{Api, leases, subscriptions};
 use crate::access::Pass;
 
+/// Event data needs this, and that includes the types and keys of events.
+pub(super) fn may_read(pass: &Pass, boundary: &str) -> bool {
+    pass.restricted().is_none_or(|caller| caller.may(Read, boundary, None))
+}
+
 impl Api {
     pub(super) async fn visible_boundaries(
         &self,
@@ -86,17 +91,23 @@ impl Api {
         let Some(caller) = pass.restricted() else {
             return self.list_subscriptions(&request, deadline).await;
         };
-        let is_visible = |one: &v1::Subscription| {
+        let visible = |mut one: v1::Subscription| {
             let name = &one.subscriber_name;
-            [Read, Manage].iter().any(|right| caller.may(*right, &one.boundary, None))
-                || (!name.is_empty() && caller.may(Subscribe, &one.boundary, Some(name)))
+            if caller.may(Read, &one.boundary, None)
+                || !name.is_empty() && caller.may(Subscribe, &one.boundary, Some(name))
+            {
+                return Some(one);
+            }
+            // It may quote an event.
+            one.failure.iter_mut().for_each(|failure| failure.message.clear());
+            caller.may(Manage, &one.boundary, None).then_some(one)
         };
         let (size, mut found) = (self.page_size(request.count), Vec::new());
         let mut asked = v1::ListSubscriptionsRequest { count: u32::MAX, ..request };
         loop {
             let page = self.list_subscriptions(&asked, deadline).await?;
             let (subscriptions, next) =
-                size.take(found.into_iter().chain(page.subscriptions.into_iter().filter(is_visible)));
+                size.take(found.into_iter().chain(page.subscriptions.into_iter().filter_map(visible)));
             if next.is_some() || page.next_token.is_empty() {
                 let next_token = next.as_ref().map(subscriptions::token).unwrap_or_default();
                 return Ok(v1::ListSubscriptionsResponse {

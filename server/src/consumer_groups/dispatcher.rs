@@ -20,7 +20,9 @@ use std::{
 use futures::future::BoxFuture;
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{Handle, Leadership, environment::Environment, wake_ups::Listener};
-use tidemark_state_machine::{Group, GroupLife, consumer_group::Retry, read::PreparedQuery};
+use tidemark_state_machine::{
+    Group, GroupLife, consumer_group::Retry, consumer_group::definition::Ordering, read::PreparedQuery,
+};
 use tidemark_storage::{EventId, Position};
 use tokio::{
     sync::{mpsc, watch},
@@ -36,6 +38,7 @@ use self::{
 use super::{
     TaskEnd,
     deliveries::{ConsumerId, DeliveryTracker},
+    fetch::Order,
     fetch::living,
     holds_for,
     settler::Settler,
@@ -75,6 +78,7 @@ pub(super) struct Dispatcher {
     group: Group,
     incarnation: EventId,
     asked: Option<Arc<PreparedQuery>>,
+    order: Option<Arc<Order>>,
     clock: LeaderClock,
     inbox: mpsc::Receiver<Message>,
     listener: Listener,
@@ -138,6 +142,10 @@ impl Dispatcher {
             term,
             leadership: shared.raft.leadership(),
             asked: group.definition.query.clone().map(|query| Arc::new(PreparedQuery::new(query))),
+            order: match &group.definition.ordering {
+                Ordering::Unordered => None,
+                Ordering::ByKey(field) => Some(Arc::new(Order::by(field))),
+            },
             inbox,
             listener: shared.raft.listen(group.life.boundary),
             ended,

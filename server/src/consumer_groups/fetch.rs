@@ -1,6 +1,8 @@
 //! One bounded fetch for a group, from one snapshot: whether the group still exists, the open events after a cursor,
 //! and the bodies of the events to deliver.
 
+mod order;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use prost::Message;
@@ -9,11 +11,11 @@ use tidemark_raft::environment::Clock;
 use tidemark_state_machine::{
     Boundary, BoundaryState, Event, Fault, Group, GroupLife, GroupProgress,
     consumer_group::{self, Retry},
-    query::fields::Fields,
     read::{self, Budget, PageRequest, PreparedQuery},
 };
 use tidemark_storage::{Direction, EventId, Position, Read};
 
+pub(super) use self::order::Order;
 use super::deliveries::{Key, just_after};
 use crate::{convert::event, scan_budget::ScanBudget};
 
@@ -39,7 +41,7 @@ pub(super) struct FetchRequest {
     pub(super) incarnation: EventId,
     pub(super) asked: Option<Arc<PreparedQuery>>,
     /// The field that orders the group.
-    pub(super) ordered_by: Option<String>,
+    pub(super) ordered_by: Option<Arc<Order>>,
     /// The fetch searches for open events after this position and after the floor; none: it does not search.
     pub(super) after: Option<Position>,
     /// Events that are to be delivered.
@@ -80,6 +82,7 @@ pub(super) fn fetch(
     let Some((boundary, _, progress)) = living(source, &request.life, request.incarnation)? else {
         return Ok(None);
     };
+    request.ordered_by.iter().try_for_each(|order| order.follow_renames(source, &boundary))?;
     // The group's previous dispatcher may have moved the floor since this search was planned. No range says any more
     // that what lies below it is settled.
     let after = request.after.map(|after| after.max(progress.floor));
@@ -189,7 +192,7 @@ fn body_at(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
     position: Position,
-    ordered_by: Option<&str>,
+    ordered_by: Option<&Order>,
 ) -> Result<Option<Body>, Fault> {
     let only = PageRequest {
         from: Some(position),
@@ -212,16 +215,9 @@ impl Budget for OneEvent {
     }
 }
 
-fn to_body(event: Event, ordered_by: Option<&str>) -> Result<Body, Fault> {
-    let key = ordered_by.and_then(|field| key_of(&event, field));
+fn to_body(event: Event, ordered_by: Option<&Order>) -> Result<Body, Fault> {
+    let key = ordered_by.and_then(|order| order.key_of(&event));
     Ok(Body { expires_at_ms: event.stored.expires_at_ms, event: event::to_message(event)?, key })
-}
-
-/// Values can have any length; a digest stands for them. Events without a value are in no order.
-fn key_of(event: &Event, field: &str) -> Option<Key> {
-    let identity = Fields::of(event).get(field)?.identity()?;
-    let digest = blake3::hash(identity.as_bytes());
-    digest.as_bytes().first_chunk().copied()
 }
 
 /// The event at `position` as clients see it; nothing if it has expired.

@@ -36,6 +36,6 @@ pub(crate) fn hold_to_message(hold: Hold) -> v1::Hold {
 }
 
 pub(crate) fn preview_to_message(preview: Preview) -> v1::RetentionPreview {
-    let Preview { events, bytes, is_exact, undelivered, has_conditions, clock_ms } = preview;
-    v1::RetentionPreview { events, bytes, is_exact, undelivered, has_conditions, clock_ms }
+    let Preview { events, bytes, is_exact, undelivered, scheduled, has_conditions, clock_ms } = preview;
+    v1::RetentionPreview { events, bytes, is_exact, undelivered, scheduled, has_conditions, clock_ms }
 }

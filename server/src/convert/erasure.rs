@@ -80,7 +80,7 @@ pub(crate) fn to_listed(row: ErasureRow, state: ErasureState, archive: &ArchiveR
     v1::Erasure { archived, archived_until, ..to_message(row, Some(state)) }
 }
 
-pub(crate) fn to_response(erasure: v1::Erasure, report: &Report) -> v1::EraseResponse {
+pub(crate) fn to_response(erasure: v1::Erasure, report: &Report, required: Vec<String>) -> v1::EraseResponse {
     let removed = report.removed.iter().map(|(name, counted)| v1::RemovedField {
         name: shown(name),
         events: counted.events,
@@ -92,6 +92,8 @@ pub(crate) fn to_response(erasure: v1::Erasure, report: &Report) -> v1::EraseRes
         matches: report.matches,
         removed: removed.collect(),
         kept: kept.collect(),
+        other_names: report.other_names.clone(),
+        required,
         spared: report.spared,
         changed: Some(v1::ErasureCounts { events, contexts, dropped_events, parked_reasons }),
     };

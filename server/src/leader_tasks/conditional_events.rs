@@ -11,8 +11,9 @@ use parking_lot::Mutex;
 use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tidemark_state_machine::{
     AppendRejection, Fault, ResolutionOutcome,
-    command::Resolution,
+    command::{AppendRequest, Resolution},
     conditional::due::{self, DueEvents},
+    context::Missed,
     read::HistoryCheck,
 };
 use tidemark_storage::tables::ConditionalKey;
@@ -24,6 +25,7 @@ use tokio::{
 use super::{LeaderTask, Term, while_leading};
 use crate::{
     scan_budget::SHORT_SEARCH_KEYS,
+    schemas::renames::RenameCache,
     write_path::{SubmitError, UnstampedCommand, WriteAnswer, WritePath, WriteRequest, fields_that_help},
 };
 
@@ -47,7 +49,12 @@ const OUTDATED_MAX: usize = 3;
 
 /// Starts the duty on a node.
 pub fn start(raft: Handle, environment: &Environment, write_path: WritePath) {
-    let checker = ConditionChecker { raft, environment: environment.clone(), write_path };
+    let checker = ConditionChecker {
+        raft,
+        environment: environment.clone(),
+        write_path,
+        renames: Arc::new(RenameCache::new()),
+    };
     let long = Arc::new(SlowChecks {
         events: Mutex::default(),
         turns: Semaphore::new(LONG_AT_ONCE),
@@ -80,6 +87,7 @@ struct ConditionChecker {
     raft: Handle,
     environment: Environment,
     write_path: WritePath,
+    renames: Arc<RenameCache>,
 }
 
 /// What is left after events were looked at.
@@ -157,7 +165,13 @@ impl ConditionalEvents {
     async fn read_due(&self, from: Bytes) -> Result<DueEvents, Fault> {
         let (db, long) = (self.checker.raft.database(), Arc::clone(&self.long));
         let is_known = move |event: &ConditionalKey| long.events.lock().contains(event);
-        let read_due = move || due::due_events(&*db.snapshot()?, &from, SHORT_SEARCH_KEYS, is_known);
+        let renames = Arc::clone(&self.checker.renames);
+        let read_due = move || {
+            let view = db.snapshot()?;
+            due::due_events_with(&*view, &from, SHORT_SEARCH_KEYS, is_known, |request| {
+                renames.add_missed(&*view, request)
+            })
+        };
         self.checker.environment.blocking(read_due).await
     }
 
@@ -193,17 +207,32 @@ impl ConditionChecker {
         matches!(*self.raft.leadership().borrow(), Leadership::Ready { .. })
     }
 
+    /// An append whose conditions are what `event` depends on, and those of them that renames add.
+    async fn request_of(&self, event: ConditionalKey) -> Result<(AppendRequest, Vec<Missed>), Remaining> {
+        let (db, renames) = (self.raft.database(), Arc::clone(&self.renames));
+        let found = self.environment.blocking(move || {
+            let view = db.snapshot()?;
+            let Some(mut request) = due::request_of(&*view, &event)? else { return Ok(None) };
+            renames.add_missed(&*view, &mut request).map(|missed| Some((request, missed)))
+        });
+        match found.await {
+            Ok(Some((request, Some(missed)))) => return Ok((request, missed)),
+            Ok(None) => return Err(Remaining::Nothing),
+            Ok(Some((_, None))) => tracing::warn!(
+                boundary = %event.boundary,
+                handle = event.handle.get(),
+                "an event waits because renames give its fire_if too many alternatives: cancel it, or withdraw a rename"
+            ),
+            Err(fault) => tracing::error!(%fault, "cannot read a conditional event"),
+        }
+        Err(Remaining::Some(LONG_PAUSE))
+    }
+
     /// Looks at an event whose check takes long.
     async fn check_slowly(&self, event: ConditionalKey) -> Remaining {
-        let db = self.raft.database();
-        let request = self.environment.blocking(move || due::request_of(&*db, &event)).await;
-        let mut request = match request {
-            Ok(Some(request)) => request,
-            Ok(None) => return Remaining::Nothing,
-            Err(fault) => {
-                tracing::error!(%fault, "cannot read a conditional event");
-                return Remaining::Some(LONG_PAUSE);
-            }
+        let (mut request, missed) = match self.request_of(event).await {
+            Ok(found) => found,
+            Err(remaining) => return remaining,
         };
         let found = loop {
             let checked = self.write_path.check_history(request.clone(), Instant::now() + STEP_TIMEOUT).await;
@@ -211,7 +240,14 @@ impl ConditionChecker {
                 return Remaining::Some(LONG_PAUSE);
             };
             let Some(verdict) = due::verdict(&found) else { break found };
-            if let Some(remaining) = self.resolve(vec![Resolution { event, verdict }]).await {
+            // Apply notices only the renames that are declared after the check.
+            match self.request_of(event).await {
+                Ok((_, current)) if current == missed => {}
+                other => return other.err().unwrap_or(Remaining::Some(Duration::ZERO)),
+            }
+            if let Some(remaining) =
+                self.resolve(vec![Resolution { event, verdict, missed: missed.clone() }]).await
+            {
                 return remaining;
             }
             // The next check continues from this frontier: under load, each search of the whole history would end outdated.

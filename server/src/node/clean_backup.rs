@@ -8,10 +8,10 @@ use tidemark_raft::backup::{Encoder, Header, ReadError, Reader};
 use tidemark_state_machine::{
     Fault,
     access::AUDIT_BOUNDARY,
-    catalog::ADMIN_BOUNDARY,
+    catalog::{ADMIN_BOUNDARY, schemas},
     erasure::{self, ErasureState, PlanError},
 };
-use tidemark_storage::Db;
+use tidemark_storage::{BoundaryHash, Db};
 
 use super::{
     StartError,
@@ -21,6 +21,7 @@ use crate::{
     api::validate,
     config::{Config, limits::Limits},
     convert::erasure as convert,
+    schemas::renames,
 };
 
 /// Why a backup was not cleaned.
@@ -122,10 +123,13 @@ pub(super) fn erase(
         &v1::EraseRequest { confirm: true, ..request.clone() },
         &Limits::from(&Config::default()),
     )?;
-    Ok(erasure::erase_offline(db, &request.boundary, valid)?.map(|report| {
+    let schemas = schemas::read(db, BoundaryHash::of(&request.boundary))?;
+    let planner = renames::erasure_planner(valid, &schemas, &request.schemas)?;
+    Ok(erasure::erase_offline_with(db, &request.boundary, planner)?.map(|report| {
         convert::to_response(
             convert::to_message(convert::to_row(request, report.counts), Some(ErasureState::Finished)),
             &report,
+            renames::required(&report, &schemas),
         )
     }))
 }

@@ -3,6 +3,7 @@
 //! **Invariant**: a runtime thread compiles nothing, and validates only within a quick budget. All other work runs on blocking
 //! threads, one job at a time for each boundary, so a costly schema slows down only its own boundary.
 
+pub(crate) mod renames;
 mod rules;
 pub(crate) mod wording;
 
@@ -19,12 +20,17 @@ use parking_lot::Mutex;
 use quick_cache::{OptionsBuilder, Weighter, sync::Cache};
 use tidemark_proto::ApiError;
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_state_machine::{Boundary, Fault, catalog::schemas, command::AppendRequest, read};
-use tidemark_storage::BoundaryHash;
+use tidemark_state_machine::{
+    Boundary, Fault,
+    catalog::schemas,
+    command::{AppendRequest, FEATURE_LEVEL_RENAMES},
+    read,
+};
+use tidemark_storage::{BoundaryHash, EventId};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::rules::{Judgement, Rules, compile};
+pub(crate) use self::rules::{Judgement, Passed, Rules, compile};
 use crate::convert::errors;
 
 /// Twice the largest schemas that a boundary can have.
@@ -32,6 +38,10 @@ const CACHE_BYTES: u64 = 256 << 20;
 
 /// How often a boundary in the mode `report` is named in the log.
 const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// How long the status names a boundary that has stored an unknown name, and how many it names.
+const UNKNOWN_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+const UNKNOWN_MAX: usize = 16;
 
 #[derive(Clone)]
 struct ByBytes;
@@ -42,30 +52,38 @@ impl Weighter<BoundaryHash, Arc<Rules>> for ByBytes {
     }
 }
 
+fn cache<T: Clone, W: Weighter<BoundaryHash, T> + Clone>(weighter: W) -> Cache<BoundaryHash, T, W> {
+    let options =
+        OptionsBuilder::new().shards(1).estimated_items_capacity(1_000).weight_capacity(CACHE_BYTES).build();
+    Cache::with_options(
+        options.expect("the capacities are set"),
+        weighter,
+        Default::default(),
+        Default::default(),
+    )
+}
+
 pub(crate) struct Validator {
     raft: Handle,
     environment: Environment,
     cache: Arc<Cache<BoundaryHash, Arc<Rules>, ByBytes>>,
     turns: Mutex<BTreeMap<BoundaryHash, Weak<tokio::sync::Mutex<()>>>>,
     warned: Mutex<BTreeMap<String, Instant>>,
+    /// With the revision of the schemas that lack the name.
+    with_unknown_names: Mutex<BTreeMap<String, (Instant, EventId)>>,
     pub(crate) misfits: AtomicU64,
     pub(crate) refusals: AtomicU64,
 }
 
 impl Validator {
     pub(crate) fn new(raft: Handle, environment: Environment) -> Self {
-        let options = OptionsBuilder::new()
-            .shards(1)
-            .estimated_items_capacity(1_000)
-            .weight_capacity(CACHE_BYTES)
-            .build();
-        let options = options.expect("the capacities are set");
         Self {
             raft,
             environment,
-            cache: Arc::new(Cache::with_options(options, ByBytes, Default::default(), Default::default())),
+            cache: Arc::new(cache(ByBytes)),
             turns: Mutex::default(),
             warned: Mutex::default(),
+            with_unknown_names: Mutex::default(),
             misfits: AtomicU64::new(0),
             refusals: AtomicU64::new(0),
         }
@@ -75,10 +93,23 @@ impl Validator {
         self.cache.weight()
     }
 
-    /// The misfits of an append that may be written, if that is quick to tell.
-    pub(crate) fn pass_quickly(&self, boundary: &Boundary, request: &AppendRequest) -> Option<u64> {
-        let Some(id) = boundary.schemas_id else { return Some(0) };
-        self.cache.get(&request.boundary).filter(|rules| rules.revision == id)?.pass_quickly(request)
+    /// That an append may be written, if that is quick to tell.
+    pub(crate) fn pass_quickly(&self, boundary: &Boundary, request: &AppendRequest) -> Option<Passed> {
+        let Some(id) = boundary.schemas_id else { return Some(Passed::default()) };
+        self.cache
+            .get(&request.boundary)
+            .filter(|rules| rules.is_for(id, self.is_legacy()))?
+            .pass_quickly(request)
+    }
+
+    /// True about once a minute.
+    pub(crate) fn checks_indexes(&self, boundary: BoundaryHash) -> bool {
+        self.cache.get(&boundary).is_some_and(|rules| rules.checks_indexes())
+    }
+
+    /// All members must judge alike, so the rules of feature level 24 wait for it.
+    fn is_legacy(&self) -> bool {
+        self.raft.progress().borrow().feature_level < FEATURE_LEVEL_RENAMES
     }
 
     /// Runs `job` on the rules of `boundary`, or on later ones.
@@ -89,19 +120,25 @@ impl Validator {
         job: impl FnOnce(&Rules, &CancellationToken) -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
         let (cache, database, known) = (Arc::clone(&self.cache), self.raft.database(), boundary.clone());
+        let is_legacy = self.is_legacy();
         self.in_turn(boundary.hash(), deadline, move |cancelled| {
             let hash = known.hash();
-            if let Some(rules) = cache.get(&hash).filter(|rules| rules.revision == known.revision()) {
+            if let Some(rules) = cache.get(&hash).filter(|rules| rules.is_for(known.revision(), is_legacy)) {
                 return job(&rules, cancelled);
             }
             let load = || -> Result<_, Fault> {
                 let snapshot = database.snapshot()?;
-                Ok((read::boundary(&*snapshot, hash)?.unwrap_or(known), schemas::read(&*snapshot, hash)?))
+                let is_legacy = read::feature_level(&*snapshot)? < FEATURE_LEVEL_RENAMES;
+                Ok((
+                    read::boundary(&*snapshot, hash)?.unwrap_or(known),
+                    schemas::read(&*snapshot, hash)?,
+                    is_legacy,
+                ))
             };
-            let (current, row) = load().map_err(|fault| errors::fault(&fault))?;
-            let rules = match cache.get(&hash).filter(|rules| rules.revision == current.revision()) {
+            let (current, row, is_legacy) = load().map_err(|fault| errors::fault(&fault))?;
+            let rules = match cache.get(&hash).filter(|rules| rules.is_for(current.revision(), is_legacy)) {
                 Some(rules) => rules,
-                None => Arc::new(Rules::new(&current, &row)?),
+                None => Arc::new(Rules::new(&current, &row, is_legacy)?),
             };
             cache.insert(hash, Arc::clone(&rules));
             job(&rules, cancelled)
@@ -132,9 +169,25 @@ impl Validator {
         timeout_at(deadline, run).await.map_err(|_| ApiError::DeadlineExceeded)?
     }
 
-    /// Counts events that were stored although they fit no schema. Their keys may be data, so not even the pointer is logged.
-    pub(crate) fn report(&self, boundary: &str, misfits: u64) {
-        self.misfits.fetch_add(misfits, Relaxed);
+    /// `revision_of` knows the current schemas of a boundary.
+    pub(crate) fn with_unknown_names(&self, revision_of: impl Fn(&str) -> Option<EventId>) -> Vec<String> {
+        let mut noted = self.with_unknown_names.lock();
+        noted.retain(|name, (at, revision)| {
+            at.elapsed() < UNKNOWN_FOR && revision_of(name) == Some(*revision)
+        });
+        noted.keys().take(UNKNOWN_MAX).cloned().collect()
+    }
+
+    /// Notes stored events that fit no schema, or have unknown names. Their keys may be data, so not even the pointer is logged.
+    pub(crate) fn report(&self, known: &Boundary, passed: &Passed) {
+        let boundary = &*known.definition.name;
+        if passed.has_unknown_names {
+            self.with_unknown_names.lock().insert(boundary.to_owned(), (Instant::now(), known.revision()));
+        }
+        if passed.misfits == 0 {
+            return;
+        }
+        self.misfits.fetch_add(passed.misfits, Relaxed);
         let mut warned = self.warned.lock();
         warned.retain(|_, at| at.elapsed() < WARN_EVERY);
         if !warned.contains_key(boundary) {

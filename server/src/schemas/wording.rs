@@ -12,6 +12,8 @@ const COMPARED_BYTES_MAX: usize = 256;
 
 const LISTED_MAX: usize = 8;
 
+pub(super) const TOO_MANY_SPELLINGS: &str = "with the other names of its renamed types and fields it has too many alternatives: name its types, or split it";
+
 /// What people call the fields of the store, in lower case and without `_`.
 pub(crate) const STORE_NAMES: [(&[&str], &str); 4] = [
     (&["type", "eventtype"], "__eventType"),
@@ -69,12 +71,21 @@ pub(super) fn slip(boundary: &str, Slip { tag, kind, types, known, .. }: &Slip<'
             let advice = advice(nearest(&tag.key, known, &STORE_NAMES).map(shown), "fields", known);
             format!("{} no field {name}{elsewhere}{advice}", have(types))
         }
+        SlipKind::Apart(others) => {
+            format!(
+                "no selected type has {name} together with {}, so this matches no event.",
+                listed(others.iter().map(|other| name_text(other)))
+            )
+        }
         SlipKind::Object => {
             let likely = known.get(&format!("{}.id", tag.key)).or(known.first().filter(|_| known.len() == 1));
             format!(
                 "{name} is an object, which equals no value{}",
                 advice(likely.cloned().map(shown), "fields", known)
             )
+        }
+        SlipKind::Nested if tag.operator.as_str() == "exists" => {
+            format!("{name} is in an object or an array, which a key does not enter.")
         }
         SlipKind::Nested => {
             format!("{name} is in an object or an array, which a key does not enter; compare it as a field.")
@@ -87,6 +98,13 @@ pub(super) fn slip(boundary: &str, Slip { tag, kind, types, known, .. }: &Slip<'
             advice(nearest(&tag.value, known, &[]), "values", known)
         ),
     }
+}
+
+/// A predicate for a reader that lacks `names`.
+pub(crate) fn misses(names: &BTreeSet<String>) -> Option<String> {
+    (!names.is_empty()).then(|| {
+        format!("misses the events with {}, because a type or a field was renamed", listed(names.iter()))
+    })
 }
 
 pub(crate) fn invalid_schema(event_type: &str, why: &InvalidSchema) -> ApiError {

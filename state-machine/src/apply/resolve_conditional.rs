@@ -8,9 +8,9 @@ use tidemark_storage::{EventId, EventKey, Position, tables};
 use super::tail_check::{self, TailResult};
 use crate::{
     boundary::{Boundary, BoundaryState},
-    command::{FireOrDrop, Resolution, ResolveConditional},
+    command::{FEATURE_LEVEL_RENAMES, FireOrDrop, Resolution, ResolveConditional},
     conditional::{ConditionalEvent, DroppedEvent, PendingEvent, pending},
-    context::{CheckedHistory, Observation, ObservationKind},
+    context::{CheckedHistory, Observation, ObservationKind, WriteContext},
     fault::Fault,
     outcome::{Outcome, ResolutionOutcome},
     placement::id_after,
@@ -60,9 +60,10 @@ fn resolve_one(
         return Ok(ResolutionOutcome::Ignored);
     }
     let cut_off = cut_off(&event, &boundary).filter(|_| state.has_retention());
+    let fire_if = event.fire_if.with_missed(&resolution.missed);
     let dropped = match &resolution.verdict {
         _ if cut_off.is_some() => cut_off,
-        FireOrDrop::Fire(checked) => match still_holds(state, &event, checked, &boundary, now_ms)? {
+        FireOrDrop::Fire(checked) => match still_holds(state, &fire_if, checked, &boundary, now_ms)? {
             TailResult::Holds => {
                 let position = fire(state, &boundary, &event, event_id, now_ms)?;
                 contexts.add(
@@ -84,7 +85,7 @@ fn resolve_one(
             TailResult::Outdated => None,
         },
         FireOrDrop::Drop { observation_index, actual } => {
-            match event.fire_if.iter().nth(*observation_index as usize) {
+            match fire_if.iter().nth(*observation_index as usize) {
                 Some((observation, kind))
                     if is_refuted(state, &boundary, (observation, kind), *actual, now_ms)? =>
                 {
@@ -98,7 +99,11 @@ fn resolve_one(
             }
         }
     };
-    let Some(dropped) = dropped else { return Ok(ResolutionOutcome::Undecided) };
+    let Some(mut dropped) = dropped else { return Ok(ResolutionOutcome::Undecided) };
+    dropped.observation_index = event.fire_if.own_index(dropped.observation_index, &resolution.missed);
+    if let Some(own) = event.fire_if.observations().get(dropped.observation_index as usize) {
+        dropped.expected = own.position;
+    }
     state.decide(&boundary, (&event, row_bytes), ConditionalEvent::Dropped(dropped), now_ms)?;
     Ok(ResolutionOutcome::Dropped)
 }
@@ -110,19 +115,25 @@ fn cut_off(event: &PendingEvent, boundary: &Boundary) -> Option<DroppedEvent> {
     Some(DroppedEvent { observation_index: index as u32, expected, actual: retention::REMOVED })
 }
 
-/// What the tail says about the observations of `event`, which held at the frontier of `checked`.
+/// What the tail says about `fire_if`, which held at the frontier of `checked`.
 fn still_holds(
     state: &mut State<'_>,
-    event: &PendingEvent,
+    fire_if: &WriteContext,
     checked: &CheckedHistory,
     boundary: &Boundary,
     now_ms: u64,
 ) -> Result<TailResult, Fault> {
-    if checked.observed_expires_at_ms.len() != event.fire_if.observations().len() {
+    if checked.observed_expires_at_ms.len() != fire_if.observations().len() {
         // It is about other observations, so it says nothing about these.
         return Ok(TailResult::Outdated);
     }
-    tail_check::check(state, &event.fire_if, checked, boundary, now_ms)
+    // The change may have declared a rename.
+    if state.cache.feature_level >= FEATURE_LEVEL_RENAMES
+        && boundary.changed_at.prepare_position > checked.frontier.prepare_position
+    {
+        return Ok(TailResult::Outdated);
+    }
+    tail_check::check(state, fire_if, checked, boundary, now_ms)
 }
 
 /// Writes the event after everything that has happened, as a save of its own.

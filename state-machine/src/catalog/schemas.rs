@@ -22,7 +22,9 @@ pub const TYPES_MAX: usize = 1_000;
 pub const ACCEPTED_MAX: usize = 32;
 const BYTES_MAX: usize = 4 << 20;
 
-const EVENT_TYPES: [&str; 4] = ["SchemasDeclared", "SchemaRetired", "SchemaReinstated", "SchemaModeChanged"];
+const WITHDRAWN: &str = "SchemaWithdrawn";
+const EVENT_TYPES: [&str; 5] =
+    ["SchemasDeclared", "SchemaRetired", "SchemaReinstated", "SchemaModeChanged", WITHDRAWN];
 
 /// A catalog event about the schemas of a boundary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +50,8 @@ pub enum SchemaChange {
     Reinstated(String, u32),
     /// The new mode.
     Mode(SchemaMode),
+    /// An event type and the number of its schema, which is not used again.
+    Withdrawn(String, u32),
 }
 
 /// A limit that a row exceeds, its maximum, and the actual value.
@@ -72,7 +76,9 @@ pub fn imported(value: &[u8]) -> Option<SchemasRow> {
 fn check_limits(row: &SchemasRow) -> Result<(), Excess> {
     let (mut accepted, mut bytes) = (BTreeMap::<_, usize>::new(), 0);
     for schema in &row.schemas {
-        *accepted.entry(&schema.event_type).or_default() += usize::from(!schema.retired);
+        if !schema.withdrawn {
+            *accepted.entry(&schema.event_type).or_default() += usize::from(!schema.retired);
+        }
         // The minimum bounds the number of retired schemas.
         bytes += (schema.event_type.len() + schema.schema.len()).max(128);
     }
@@ -96,26 +102,33 @@ impl SchemaChange {
             Self::Declared(declared) => {
                 let mut known = BTreeMap::<_, BTreeSet<_>>::new();
                 for schema in &row.schemas {
-                    known.entry(&schema.event_type).or_default().insert(&schema.schema);
+                    known
+                        .entry(&schema.event_type)
+                        .or_default()
+                        .insert((&schema.schema, schema.withdrawn.then_some(schema.number)));
                 }
                 let new = Vec::from_iter(declared.iter().filter_map(|(event_type, schema)| {
                     let of_type = known.entry(event_type).or_default();
-                    of_type.insert(schema).then(|| SchemaRow {
+                    of_type.insert((schema, None)).then(|| SchemaRow {
                         event_type: event_type.clone(),
                         number: of_type.len() as u32,
                         schema: schema.clone(),
                         retired: false,
+                        withdrawn: false,
                     })
                 }));
                 row.schemas.extend(new);
             }
-            Self::Retired(event_type, number) | Self::Reinstated(event_type, number) => {
+            Self::Retired(event_type, number)
+            | Self::Reinstated(event_type, number)
+            | Self::Withdrawn(event_type, number) => {
                 for schema in row
                     .schemas
                     .iter_mut()
                     .filter(|known| (&known.event_type, known.number) == (event_type, *number))
                 {
-                    schema.retired = matches!(self, Self::Retired(..));
+                    schema.withdrawn |= matches!(self, Self::Withdrawn(..));
+                    schema.retired = schema.withdrawn || matches!(self, Self::Retired(..));
                 }
             }
             Self::Mode(mode) => row.set_mode(*mode),
@@ -127,12 +140,13 @@ impl SchemaChange {
 impl SchemaEvent {
     /// The event as it is appended. `event_id` is its label; `metadata` is JSON, or nothing.
     pub fn to_event(&self, event_id: String, metadata: Bytes) -> EventToAppend {
-        let [declared, retired, reinstated, mode] = EVENT_TYPES;
+        let [declared, retired, reinstated, mode, withdrawn] = EVENT_TYPES;
         let event_type = match self.change {
             SchemaChange::Declared(_) => declared,
             SchemaChange::Retired(..) => retired,
             SchemaChange::Reinstated(..) => reinstated,
             SchemaChange::Mode(_) => mode,
+            SchemaChange::Withdrawn(..) => withdrawn,
         };
         let data = serde_json::to_vec(self).expect("strings and numbers are JSON");
         super::to_save(&self.name, event_type, data.into(), event_id, metadata)
@@ -170,6 +184,11 @@ impl Boundary {
         self.schema_mode = row.mode();
         self.schemas_id = (row.mode() != SchemaMode::Off).then_some(position.parts().1);
     }
+}
+
+/// Whether an encoded event needs feature level 24.
+pub(crate) fn is_withdrawal(stored: &Bytes) -> bool {
+    StoredEvent::decode(stored.clone()).is_ok_and(|event| event.event_type == WITHDRAWN)
 }
 
 /// Whether an encoded event needs feature level 22.

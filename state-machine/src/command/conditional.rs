@@ -5,7 +5,9 @@ use tidemark_storage::{BoundaryHash, EventId, Position, tables::ConditionalKey};
 
 use super::{checked_id, checked_time};
 use crate::{
-    context::{CheckedHistory, position_from_record, position_to_record},
+    context::{
+        CheckedHistory, Missed, position_from_record, position_to_record, query_from_record, query_to_record,
+    },
     fault::Malformed,
 };
 
@@ -27,6 +29,8 @@ pub struct Resolution {
     pub event: ConditionalKey,
     /// What the leader found.
     pub verdict: FireOrDrop,
+    /// The verdict is about the `fire_if` [with these](crate::WriteContext::with_missed).
+    pub missed: Vec<Missed>,
 }
 
 /// What a leader found about a conditional event, on a snapshot. Apply has the last word.
@@ -90,7 +94,12 @@ impl Resolution {
                 })
             }
         };
+        let missed = self.missed.iter().map(|Missed { observation_index, query }| record::MissedEvents {
+            observation_index: *observation_index,
+            query: Some(query_to_record(query)),
+        });
         record::Resolution {
+            missed: missed.collect(),
             boundary_hash: self.event.boundary.0,
             handle: self.event.handle.get(),
             verdict: Some(verdict),
@@ -109,6 +118,10 @@ impl Resolution {
                 actual: position_from_record(refuted.actual.ok_or(Malformed::Resolution)?),
             },
         };
-        Ok(Self { event, verdict })
+        let missed =
+            resolution.missed.into_iter().map(|record::MissedEvents { observation_index, query }| {
+                Ok(Missed { observation_index, query: query_from_record(query.unwrap_or_default())? })
+            });
+        Ok(Self { event, verdict, missed: missed.collect::<Result<_, Malformed>>()? })
     }
 }

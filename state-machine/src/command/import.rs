@@ -53,7 +53,14 @@ impl ImportRows {
         let has_failure = |(key, value): &(Bytes, Bytes)| {
             key.first() == Some(&tables::POSITIONS) && crate::positions::has_failure(key, value)
         };
-        if self.rows.iter().any(|(key, _)| key.first() == Some(&tables::SCHEMAS)) {
+        let has_withdrawn = |(key, value): &(Bytes, Bytes)| {
+            key.first() == Some(&tables::SCHEMAS)
+                && crate::catalog::schemas::imported(value)
+                    .is_some_and(|row| row.schemas.iter().any(|one| one.withdrawn))
+        };
+        if self.rows.iter().any(has_withdrawn) {
+            super::FEATURE_LEVEL_RENAMES
+        } else if self.rows.iter().any(|(key, _)| key.first() == Some(&tables::SCHEMAS)) {
             super::FEATURE_LEVEL_SCHEMAS
         } else if self.rows.iter().any(has_failure) {
             super::FEATURE_LEVEL_APPLICATIONS

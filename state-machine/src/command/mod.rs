@@ -114,8 +114,11 @@ pub const FEATURE_LEVEL_SCHEMAS: u32 = 22;
 /// The feature level of the archive.
 pub const FEATURE_LEVEL_ARCHIVE: u32 = 23;
 
+/// Conditional events follow renames, and schemas can be withdrawn.
+pub const FEATURE_LEVEL_RENAMES: u32 = 24;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_ARCHIVE;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_RENAMES;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.
@@ -319,6 +322,11 @@ impl Command {
             Self::ChangeGroups(change) => change.feature_level(),
             Self::RemoveSettled(Trim { step: Some(_), .. }) => FEATURE_LEVEL_RETENTION,
             Self::GiveNodeIds(_) => FEATURE_LEVEL_MEMBERS,
+            Self::ResolveConditional(resolve)
+                if resolve.resolutions.iter().any(|one| !one.missed.is_empty()) =>
+            {
+                FEATURE_LEVEL_RENAMES
+            }
             Self::ResolveConditional(_)
             | Self::ChangeScheduled(ChangeScheduled { event: ScheduledEvent::Conditional(_), .. }) => {
                 FEATURE_LEVEL_CONDITIONAL

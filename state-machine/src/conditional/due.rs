@@ -12,6 +12,7 @@ use tidemark_storage::{
 use super::rows;
 use crate::{
     command::{AppendRequest, Due, EventToAppend, FireOrDrop, Resolution},
+    context::Missed,
     fault::Fault,
     read::{self, HistoryCheck, HistoryView, RowBudget},
     schedule,
@@ -44,6 +45,17 @@ pub fn due_events(
     search_keys: u64,
     is_known: impl Fn(&ConditionalKey) -> bool,
 ) -> Result<DueEvents, Fault> {
+    due_events_with(source, from, search_keys, is_known, |_| Ok(Some(Vec::new())))
+}
+
+/// As [`due_events`]. `add_missed` extends the context of a request by what it misses, or returns nothing if that takes long.
+pub fn due_events_with(
+    source: &(impl Read + ?Sized),
+    from: &Bytes,
+    search_keys: u64,
+    is_known: impl Fn(&ConditionalKey) -> bool,
+    add_missed: impl Fn(&mut AppendRequest) -> Result<Option<Vec<Missed>>, Fault>,
+) -> Result<DueEvents, Fault> {
     let clock_ms = read::clock_ms(source)?;
     let mut found = DueEvents { clock_ms, ..DueEvents::default() };
     let (keys, next) = due_keys(source, from, clock_ms, is_known)?;
@@ -55,11 +67,15 @@ pub fn due_events(
             found.next = Some(physical);
             break;
         }
-        let Some((request, row_bytes)) = as_save(source, &key)? else { continue };
-        bytes += row_bytes;
+        let Some((mut request, row_bytes)) = as_save(source, &key)? else { continue };
+        let Some(missed) = add_missed(&mut request)? else {
+            found.long.push(key);
+            continue;
+        };
+        bytes += row_bytes.max(request.context.as_ref().map_or(0, |context| context.encoded().len()));
         let checked = view.check(&request, &mut RowBudget(search_keys))?;
         match verdict(&checked) {
-            Some(verdict) => found.resolutions.push(Resolution { event: key, verdict }),
+            Some(verdict) => found.resolutions.push(Resolution { event: key, verdict, missed }),
             None if matches!(checked, HistoryCheck::OverBudget { .. }) => found.long.push(key),
             // A boundary that is being deleted takes its events with it.
             None => {}

@@ -8,6 +8,7 @@ use crate::{
     fault::Fault,
     query::Query,
     read::{self, Budget, PageRequest, PreparedQuery},
+    seeded,
     stored_event::Event,
 };
 
@@ -84,6 +85,29 @@ impl Backlog {
         })
     }
 
+    /// A position after which it needs every event that `other` needs; nothing if its query does not show that.
+    pub(crate) fn includes_after(
+        &self,
+        source: &(impl Read + ?Sized),
+        other: &Self,
+    ) -> Result<Option<Position>, Fault> {
+        if criteria_beyond(other.query.as_ref(), self.query.as_ref()).is_some() {
+            return Ok(None);
+        }
+        let mut last = self.purged.map_or(self.floor, |(_, last)| last.max(self.floor));
+        // A parked event of `other` may match only an earlier query.
+        for (group, progress) in self.group.iter().chain(&other.group) {
+            let ranges = settled(source, &group.life, progress.floor, progress.settled as usize + 1)?.ranges;
+            let retries = retries(source, &group.life)?.into_iter().map(|retry| retry.position);
+            last = ranges
+                .iter()
+                .map(|range| range.to)
+                .chain(retries)
+                .fold(last.max(progress.floor), Position::max);
+        }
+        Ok(Some(last))
+    }
+
     /// Whether a skip up to `to` would change anything.
     pub fn begins_by(&self, source: &(impl Read + ?Sized), to: Position) -> Result<bool, Fault> {
         Ok(self.floor < to || self.retries_up_to(source, to)? > 0)
@@ -105,7 +129,7 @@ impl Backlog {
         Ok(open)
     }
 
-    /// The open events that `query` would no longer deliver. Retries stay, whatever the query.
+    /// The open and the scheduled events that `query` would no longer deliver. Retries stay, whatever the query.
     pub fn count_dropped(
         &self,
         source: &(impl Read + ?Sized),
@@ -115,9 +139,16 @@ impl Backlog {
     ) -> Result<Counted, Fault> {
         let (changed, range) = (self.clone().matching(query), (Direction::Ascending, Some(self.floor), None));
         let Some(removed) = criteria_beyond(self.query.as_ref(), query) else { return Ok(NONE) };
-        count(source, boundary, (removed, range), budget, |event| {
+        let mut dropped = count(source, boundary, (removed, range), budget, |event| {
             Ok(!changed.matches(event) && self.is_open(source, event)?)
-        })
+        })?;
+        dropped.is_exact &=
+            read::each_upcoming(source, boundary, read::clock_ms(source)?, budget, |event, _| {
+                dropped.events += u64::from(
+                    self.matches(event) && !changed.matches(event) && !seeded!(PreviewSkipsScheduled),
+                );
+            })?;
+        Ok(dropped)
     }
 
     /// The events that only `query` matches, and that the group has passed. It counts the newest first.

@@ -1,12 +1,13 @@
 //! Tells whether an erasure changes which events a `fire_if` matches.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use tidemark_storage::{Position, Snapshot};
 
 use super::{
     ID, PlanError, Selection,
     plan::{VALUES_MAX, event_of},
+    scope::Scope,
     values::{hash, hashes_of},
 };
 use crate::{
@@ -25,7 +26,7 @@ const REMEMBERED_FROM: usize = 16;
 pub(super) struct ChangedEvents<'a> {
     view: &'a dyn Snapshot,
     boundary: &'a Boundary,
-    selection: Selection,
+    scope: Arc<Scope>,
     /// Without the expired ones. Pending events come first, then the others from the latest to the earliest.
     events: Vec<Target>,
     /// The hash of a value and the index of an event that has it, sorted.
@@ -39,7 +40,7 @@ impl<'a> ChangedEvents<'a> {
     pub(super) fn new(
         view: &'a dyn Snapshot,
         boundary: &'a Boundary,
-        selection: Selection,
+        scope: Arc<Scope>,
         changed: &[Target],
     ) -> Result<Self, PlanError> {
         let (mut events, mut by_value, mut indexed) = (Vec::new(), Vec::new(), 0);
@@ -62,7 +63,7 @@ impl<'a> ChangedEvents<'a> {
         }
         by_value.sort_unstable();
         by_value.dedup();
-        Ok(Self { view, boundary, selection, events, by_value, indexed, remembered: BTreeMap::new() })
+        Ok(Self { view, boundary, scope, events, by_value, indexed, remembered: BTreeMap::new() })
     }
 
     /// Whether an event that the observation depends on matches it only before the erasure, or only afterwards.
@@ -97,7 +98,7 @@ impl<'a> ChangedEvents<'a> {
             }
             let Some(mut event) = event_of(self.view, self.boundary, &self.events[index])? else { continue };
             let matched = matcher.matches(&event);
-            self.selection.erase(&mut event.stored, &mut |_, _| {});
+            self.scope.selection(&event.stored.event_type).erase(&mut event.stored, &mut |_, _| {});
             if matcher.matches(&event) != matched {
                 latest = Some(index);
                 break;

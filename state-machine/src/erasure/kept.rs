@@ -10,10 +10,12 @@ use super::{
     Field, PlanError, Request, Selection,
     plan::{event_of, visit},
     report::{LISTED_MAX, shortened},
+    scope::Scope,
     visit_newest,
 };
 use crate::{
     boundary::Boundary,
+    catalog::schemas,
     command::Target,
     conditional,
     consumer_group::{self, GROUPS_MAX},
@@ -97,14 +99,14 @@ impl Kept {
         &mut self,
         view: &dyn Snapshot,
         boundary: &Boundary,
-        selection: &Selection,
+        scope: &Scope,
         matches: &BTreeSet<Target>,
     ) -> Result<(), Fault> {
         for target in matches {
             let Some(Event { mut stored, .. }) = event_of(view, boundary, target)? else { continue };
             self.search("type", &stored.event_type, &stored.event_type);
             self.search("trace state of", &stored.event_type, &String::from_utf8_lossy(&stored.trace));
-            selection.erase(&mut stored, &mut |_, _| {});
+            scope.selection(&stored.event_type).erase(&mut stored, &mut |_, _| {});
             visit_texts(stored, |name, text| self.search("field", name, text));
         }
         Ok(())
@@ -125,6 +127,12 @@ impl Kept {
             texts.for_each(|text| self.search(kind, name, text));
         }
         indexes.attributes().for_each(|(key, _)| self.search("attribute key", key, key));
+        for known in schemas::read(view, hash)?.schemas {
+            self.search_words("schema of", &known.event_type, &known.schema);
+            // JSON may have a value in escapes.
+            let schema = StoredEvent { data: known.schema.into(), ..StoredEvent::default() };
+            visit_texts(schema, |_, text| self.search_words("schema of", &known.event_type, text));
+        }
         for (reader, _) in positions::all_committed(view, hash)? {
             self.search("subscriber", reader.name(), reader.name());
         }

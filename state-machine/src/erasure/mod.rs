@@ -12,6 +12,7 @@ mod offline;
 mod plan;
 mod report;
 pub(crate) mod rows;
+mod scope;
 mod selection;
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,8 @@ pub(crate) use catalog::is_about_erasure;
 pub use catalog::{ErasureEvent, ErasureRow, ErasureState, find, lease_name, state_of, visit_newest};
 pub use id::{Reach, new_id, time_of};
 pub use kept::KEPT_CONDITION;
-pub use offline::erase_offline;
+pub use offline::{erase_offline, erase_offline_with};
 pub use plan::{MATCHES_MAX, Plan, PlanError, Planner, Request};
 pub use report::{Counts, RemovedName, Report};
-pub use selection::{DATA, Field, ID, METADATA, Selection};
+pub use scope::{FindMissed, OtherNames};
+pub use selection::{DATA, Field, ID, METADATA, Selection, covers, overlap};

@@ -16,6 +16,15 @@ use crate::{
 
 /// Erases in the boundary `name`, whatever uses the fields. Returns nothing if there is no such boundary.
 pub fn erase_offline(db: &dyn Db, name: &str, request: Request) -> Result<Option<Report>, PlanError> {
+    erase_offline_with(db, name, Planner::new(request))
+}
+
+/// As [`erase_offline`], with a planner that may know other names.
+pub fn erase_offline_with(
+    db: &dyn Db,
+    name: &str,
+    mut planner: Planner,
+) -> Result<Option<Report>, PlanError> {
     let level_needed = read::feature_level(db)?;
     if level_needed > FEATURE_LEVEL {
         return Err(Fault::NewerState { level_needed, level_supported: FEATURE_LEVEL }.into());
@@ -31,7 +40,7 @@ pub fn erase_offline(db: &dyn Db, name: &str, request: Request) -> Result<Option
     if !boundary.state.keeps_rows() {
         return Ok(None);
     }
-    let (mut planner, mut report) = (Planner::new(request), None);
+    let mut report = None;
     loop {
         let plan = planner.plan(&*db.snapshot().map_err(Fault::from)?, &boundary, &mut Unlimited)?;
         report.get_or_insert(plan.report);

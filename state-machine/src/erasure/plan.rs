@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::ControlFlow,
+    sync::Arc,
 };
 
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use super::{
     changed::ChangedEvents,
     kept::Kept,
     report::{LISTED_MAX, shortened},
+    scope::{OtherNames, Scope},
     selection::overlap,
     values::RemovedValues,
 };
@@ -27,7 +29,7 @@ use crate::{
     consumer_group::{self, GROUPS_MAX, definition::Ordering},
     context::WriteContext,
     fault::Fault,
-    query::{Comparison, Matcher, Operator, Query, Tag, Value},
+    query::{Comparison, Operator, Query, Tag, Value, fields::STORE_PREFIX},
     read::{self, Budget},
     seeded,
     stored_event::Event,
@@ -89,7 +91,8 @@ pub struct Plan {
 /// Plans one erasure until nothing is left, since events move and fire meanwhile.
 pub struct Planner {
     request: Request,
-    matcher: Matcher,
+    others: OtherNames,
+    scope: Arc<Scope>,
     values: RemovedValues,
     query_values: RemovedValues,
     /// The first event ids of the saves of all matches so far.
@@ -100,12 +103,19 @@ pub struct Planner {
 impl Planner {
     /// A planner that has seen no event.
     pub fn new(request: Request) -> Self {
+        Self::with_other_names(request, OtherNames::default())
+    }
+
+    /// As [`new`](Self::new), in a boundary that has renames.
+    pub fn with_other_names(request: Request, others: OtherNames) -> Self {
         let mut query_values = RemovedValues::default();
-        for tag in request.query.tags() {
+        let spelt = others.of_types.values().flat_map(|(query, _)| query.tags());
+        for tag in request.query.tags().chain(spelt.filter(|tag| !tag.key.starts_with(STORE_PREFIX))) {
             Value::equal_to(&tag.value).for_each(|value| query_values.add(&tag.key, &value));
         }
         Self {
-            matcher: Matcher::new(&request.query),
+            scope: Arc::new(Scope::new(&request, &others)),
+            others,
             request,
             query_values,
             values: RemovedValues::default(),
@@ -126,8 +136,9 @@ impl Planner {
         }
         // With a time in the future, new saves could keep it from ending.
         self.request.until_ms = self.request.until_ms.min(read::clock_ms(view)?);
-        let reach = Reach::new(&boundary.definition.name, &self.request.selection);
-        let found = Found { report: Report { reach, ..Report::default() }, ..Found::default() };
+        let reach = Reach::new(&boundary.definition.name, &self.scope.joint);
+        let other_names = self.others.listed.iter().take(LISTED_MAX).cloned().collect();
+        let found = Found { report: Report { reach, other_names, ..Report::default() }, ..Found::default() };
         let mut search = Search { planner: self, view, boundary, found };
         let rows = |table| (view, tables::boundary_range(table, boundary.hash()));
         visit(rows(tables::EVENTS), budget, |key, value| search.event(key, value))?;
@@ -143,7 +154,7 @@ impl Planner {
         self.is_first = false;
         if let Some(mut kept) = kept {
             report.would_store = kept.search_request(&self.request);
-            kept.search_matches(view, boundary, &self.request.selection, &matches)?;
+            kept.search_matches(view, boundary, &self.scope, &matches)?;
             kept.search_names(view, boundary)?;
             kept.search_other_events(view, boundary, &matches, budget)?;
             report.kept = kept.places;
@@ -155,26 +166,29 @@ impl Planner {
 
     /// Events come last, because a repeat needs their values. After drops they wait for the next plan: an event may fire before
     /// its drop, and its `fire_if` is then a new context.
-    fn steps(&self, targets: BTreeMap<Target, usize>, drops: bool) -> Vec<EraseRows> {
+    fn steps(&self, targets: BTreeMap<Target, (usize, usize)>, drops: bool) -> Vec<EraseRows> {
         let is_event = |target: &Target| matches!(target, Target::Pending(_) | Target::Event(_));
         let mut targets =
             Vec::from_iter(targets.into_iter().filter(|(target, _)| !(drops && is_event(target))));
+        targets.sort_by_key(|(_, (_, part))| *part);
         if seeded!(EventsBeforeContexts) {
             targets.reverse();
         }
         let (mut steps, mut step_bytes) = (Vec::<EraseRows>::new(), 0);
-        for (target, bytes) in targets {
+        for (target, (bytes, part)) in targets {
+            let selection = &self.scope.parts[part].1;
             step_bytes += bytes;
             // Steps with events make running checks start again, so other rows are kept apart from them.
             let fits = |step: &&mut EraseRows| {
                 step.targets.len() < STEP.0
                     && step_bytes <= STEP.1
+                    && step.selection == *selection
                     && is_event(&step.targets[0]) == is_event(&target)
             };
             if let Some(step) = steps.last_mut().filter(fits) {
                 step.targets.push(target);
             } else {
-                let (erasure, selection) = (self.request.id.clone(), self.request.selection.clone());
+                let (erasure, selection) = (self.request.id.clone(), selection.clone());
                 steps.push(EraseRows { event_id: EventId::ZERO, erasure, selection, targets: vec![target] });
                 step_bytes = bytes;
             }
@@ -195,8 +209,8 @@ struct Found {
     report: Report,
     name_bytes: usize,
     matches: BTreeSet<Target>,
-    /// With the bytes of their rows.
-    targets: BTreeMap<Target, usize>,
+    /// With the bytes of their rows, and their part of the scope.
+    targets: BTreeMap<Target, (usize, usize)>,
     /// Saves from this event id on came after the erasure's time.
     spared_from: Option<EventId>,
     /// Only in the first plan, once the values are known.
@@ -223,13 +237,12 @@ impl Search<'_> {
         target: Target,
         bytes: usize,
     ) -> Result<(), PlanError> {
-        let (Planner { request, matcher, values, saves, is_first, .. }, found) =
+        let (Planner { request, scope, values, saves, is_first, .. }, found) =
             (&mut *self.planner, &mut self.found);
-        let is_match = matcher.matches(&event);
+        let (is_match, selection) = (scope.matches(&event), scope.selection(&event.stored.event_type));
         if event.stored.appended_at_ms > request.until_ms {
             found.spared_from = Some(found.spared_from.map_or(save, |from| from.min(save)));
-            found.report.spared +=
-                u64::from(is_match && request.selection.erase(&mut event.stored, &mut |_, _| {}));
+            found.report.spared += u64::from(is_match && selection.erase(&mut event.stored, &mut |_, _| {}));
             return Ok(());
         }
         let is_marked = !request.id.is_empty() && event.stored.erasure == request.id;
@@ -255,7 +268,7 @@ impl Search<'_> {
             return Ok(());
         }
         let (mut has_several, mut leaves) = (BTreeMap::<String, bool>::new(), BTreeSet::new());
-        let is_changed = request.selection.erase(&mut event.stored, &mut |name, removed| {
+        let is_changed = selection.erase(&mut event.stored, &mut |name, removed| {
             if found.name_bytes > NAME_BYTES_MAX {
                 return;
             }
@@ -270,6 +283,9 @@ impl Search<'_> {
             });
         });
         for (name, several) in has_several {
+            if found.report.removed_from.len() < LISTED_MAX {
+                found.report.removed_from.insert((event.stored.event_type.clone(), name.clone()));
+            }
             let counted = found.report.removed.entry(name).or_default();
             counted.events += 1;
             counted.events_with_several += u64::from(several);
@@ -278,7 +294,9 @@ impl Search<'_> {
             found.report.reach.add_event(id, witness);
         }
         saves.extend([save, origin]);
-        found.targets.extend(is_changed.then(|| (target.clone(), bytes)));
+        found
+            .targets
+            .extend(is_changed.then(|| (target.clone(), (bytes, scope.part_of(&event.stored.event_type)))));
         found.matches.insert(target);
         found.report.matches += 1;
         let limits = [
@@ -301,15 +319,17 @@ impl Search<'_> {
             let Some(pending) = conditional::decode_pending(key, &value)? else { return Ok(()) };
             let is_match = self.found.matches.contains(&Target::Pending(pending.key.handle));
             let mut dropped_by = None;
-            for (index, (observation, kind)) in (0..).zip(pending.fire_if.iter()) {
+            let missed =
+                self.planner.others.find_missed.as_ref().map_or_else(Vec::new, |find| find(&pending.fire_if));
+            for (index, (observation, kind)) in (0..).zip(pending.fire_if.with_missed(&missed).iter()) {
                 let mut drops = pending.appended_at_ms <= self.planner.request.until_ms
                     && observation.query.tags().any(|tag| self.is_erased(tag));
                 if drops && !is_match {
                     let changed = match &mut changed {
                         Some(changed) => changed,
                         None => {
-                            let selection = self.planner.request.selection.clone();
-                            changed.insert(ChangedEvents::new(view, boundary, selection, &all_changed)?)
+                            let scope = Arc::clone(&self.planner.scope);
+                            changed.insert(ChangedEvents::new(view, boundary, scope, &all_changed)?)
                         }
                     };
                     drops = changed.affect((observation, kind), budget)?;
@@ -317,7 +337,7 @@ impl Search<'_> {
                 for tag in observation.query.tags() {
                     self.guard(tag, drops && self.is_erased(tag), "the fire_if of a pending event");
                 }
-                dropped_by = dropped_by.or(drops.then_some(index));
+                dropped_by = dropped_by.or(drops.then(|| pending.fire_if.own_index(index, &missed)));
             }
             match dropped_by {
                 Some(observation_index) => self.drop_pending(&pending, observation_index, value.len())?,
@@ -338,7 +358,7 @@ impl Search<'_> {
         if self.found.targets.remove(&Target::Pending(handle)).is_none() {
             self.found.report.reach.add_event(save, None);
         }
-        self.found.targets.insert(Target::Dropped { handle, observation_index }, bytes);
+        self.found.targets.insert(Target::Dropped { handle, observation_index }, (bytes, 0));
         Ok(())
     }
 
@@ -370,7 +390,7 @@ impl Search<'_> {
                 self.found.report.reach.add_context(id);
             }
             let target = Target::Context { save: stored.save, tags };
-            self.found.targets.insert(target, stored.context.encoded().len());
+            self.found.targets.insert(target, (stored.context.encoded().len(), 0));
         }
         Ok(())
     }
@@ -404,7 +424,7 @@ impl Search<'_> {
                     };
                 let target = Target::Parked { epoch: group.life.epoch, position: parked.position };
                 if is_meant {
-                    self.found.targets.insert(target, parked.reason.len());
+                    self.found.targets.insert(target, (parked.reason.len(), 0));
                 } else if let Some(kept) = &mut self.found.kept {
                     kept.search_words("parking reason in group", &group.life.name, &parked.reason);
                 }
@@ -414,7 +434,7 @@ impl Search<'_> {
     }
 
     fn is_erased(&self, tag: &Tag) -> bool {
-        match self.planner.request.selection.affects(tag) {
+        match self.planner.scope.joint.affects(tag) {
             [true, true] => true,
             [false, false] => false,
             // `@data` is named, so the matches tell where the name is.
@@ -443,7 +463,13 @@ impl Search<'_> {
         let report = &self.found.report;
         if report.in_use.len() < LISTED_MAX
             && !report.in_use.contains_key(&tag.key)
-            && !self.planner.request.release.iter().any(|name| overlap(name, &tag.key))
+            && !self
+                .planner
+                .request
+                .release
+                .iter()
+                .chain(&self.planner.others.released)
+                .any(|name| overlap(name, &tag.key))
             && (drops || self.is_erased(tag) && report.touches(&tag.key))
         {
             self.found.report.in_use.insert(tag.key.clone(), user.to_owned());

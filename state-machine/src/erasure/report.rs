@@ -28,6 +28,10 @@ pub struct Report {
     pub counts: Counts,
     /// The names at which something is removed.
     pub removed: BTreeMap<String, RemovedName>,
+    /// The same names, each after an event type that loses it.
+    pub removed_from: BTreeSet<(String, String)>,
+    /// The names that renames have added, in words.
+    pub other_names: Vec<String>,
     /// Removed names that are in use and not released, each with one of its users.
     pub in_use: BTreeMap<String, String>,
     /// Kind and name of the places that stay, and contain a removed value.

@@ -171,11 +171,12 @@ impl Selection {
 }
 
 /// Whether `name` is `outer` or lies below it.
-pub(super) fn covers(outer: &str, name: &str) -> bool {
+pub fn covers(outer: &str, name: &str) -> bool {
     name.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-pub(super) fn overlap(one: &str, other: &str) -> bool {
+/// Whether one of the names [`covers`] the other.
+pub fn overlap(one: &str, other: &str) -> bool {
     covers(one, other) || covers(other, one)
 }
 

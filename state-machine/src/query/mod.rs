@@ -86,7 +86,7 @@ impl Tag {
     }
 
     /// Whether every event that matches this tag matches `other`, as far as their words show.
-    pub(crate) fn implies(&self, other: &Self) -> bool {
+    pub fn implies(&self, other: &Self) -> bool {
         if self.key != other.key || self.value != other.value {
             return false;
         }

@@ -2,11 +2,11 @@
 //!
 //! **Invariant**: a type or a name that found no room never finds any later, so every listed count is exact.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::ControlFlow};
 
-use tidemark_storage::{Direction, EventKey, Position, Read};
+use tidemark_storage::{Direction, EventKey, KeyRange, Position, Read, key, tables};
 
-use super::{FirstVisiblePositions, PageRequest, RowBudget};
+use super::{Budget, FirstVisiblePositions, PageRequest, RowBudget, each_upcoming};
 use crate::{
     boundary::Boundary,
     conditional::read_pending,
@@ -16,7 +16,9 @@ use crate::{
         LazyFields,
         shape::{Kinds, Shape},
     },
-    stored_event::Event,
+    retention,
+    scan::each_row,
+    stored_event::{Event, EventTimes},
 };
 
 /// Of types, and of the names of each type.
@@ -35,6 +37,7 @@ const RESERVED_BYTES: usize = 2 << 20;
 const BYTES_PER_ROW: usize = 1_024;
 
 /// What a boundary contains up to a position. It has no `Debug`, because names may be personal data.
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct Census {
     /// By name.
@@ -50,13 +53,16 @@ pub struct Census {
 }
 
 /// The events of one type.
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct TypeCounts {
     /// Their number.
     pub events: u64,
+    /// Those of them that have not happened.
+    pub scheduled: u64,
     /// The oldest one.
     pub first: Position,
-    /// The newest one.
+    /// The newest one that has happened, if any has.
     pub last: Position,
     /// By the names that queries use.
     pub fields: BTreeMap<String, FieldCounts>,
@@ -129,6 +135,36 @@ impl Census {
         Ok(())
     }
 
+    /// Adds the scheduled events, and those that have come due since the count reached its position. The result must not
+    /// [`advance`](Self::advance). False: the budget ended that.
+    pub fn add_upcoming(
+        &mut self,
+        source: &(impl Read + ?Sized),
+        boundary: &Boundary,
+        budget: &mut dyn Budget,
+    ) -> Result<bool, Fault> {
+        let (counted_to, clock_ms) = (self.counted_to, super::clock_ms(source)?);
+        let lower = Some(key::position_upper(boundary.hash(), counted_to.max(boundary.removed_to)));
+        let since = KeyRange { lower, ..retention::remaining(boundary, clock_ms) };
+        let is_whole = each_row(source, since, budget, |physical, value| {
+            let times = EventTimes::decode_from(physical, value)?;
+            if times.happened_at_ms > times.appended_at_ms
+                && times.expires_at_ms.is_none_or(|at| at > clock_ms)
+            {
+                self.add(&Event::decode(tables::parse_event_key(physical)?, value.clone())?);
+            }
+            Ok(ControlFlow::Continue(()))
+        })? && each_upcoming(source, boundary, clock_ms, budget, |event, _| {
+            let last = self.types.get(&event.stored.event_type).map(|counts| counts.last);
+            self.add(event);
+            if let Some(counts) = self.types.get_mut(&event.stored.event_type) {
+                (counts.scheduled, counts.last) = (counts.scheduled + 1, last.unwrap_or(counts.last));
+            }
+        })?;
+        self.counted_to = counted_to;
+        Ok(is_whole)
+    }
+
     /// Counts up to `rows` scheduled and as many conditional events from `from` on, and returns where to continue. Some events
     /// count twice, so only the names are exact.
     pub fn add_scheduled(
@@ -167,8 +203,10 @@ impl Census {
             && reserve(self.types.len(), TYPE_BYTES + name.len(), Self::BYTES_MAX)
         {
             let (first, last, fields) = (position, position, BTreeMap::new());
-            self.types
-                .insert(name.clone(), TypeCounts { events: 0, first, last, fields, has_more_fields: false });
+            self.types.insert(
+                name.clone(),
+                TypeCounts { events: 0, scheduled: 0, first, last, fields, has_more_fields: false },
+            );
         }
         let Some(counts) = self.types.get_mut(name) else {
             self.unlisted += 1;

@@ -16,6 +16,7 @@ pub(crate) mod latest;
 mod times;
 mod unchanged;
 mod unseen;
+mod upcoming;
 
 use std::{collections::BTreeSet, ops::ControlFlow, sync::Arc};
 
@@ -48,6 +49,8 @@ pub use history_check::{HistoryCheck, HistoryView, check_history};
 pub use latest::{Latest, PreparedQuery, fields_to_index, latest_match, latest_matches};
 pub use times::{first_since, happened_at_ms};
 pub use unseen::{UnseenNames, unseen_names};
+pub(crate) use upcoming::each_upcoming;
+pub use upcoming::last_upcoming;
 
 #[doc(hidden)]
 pub use AccessPath as Way;

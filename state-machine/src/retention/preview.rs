@@ -1,6 +1,7 @@
 //! Counts the events that retention removes as the consequence of a command, before that command is proposed.
 //!
-//! **Invariant**: while no time passes and no reader advances, retention removes no more than an exact preview says.
+//! **Invariant**: an exact preview has every stored event that the command leaves to retention undelivered, however long other
+//! readers or a due time put that off. Limits count as they stand now.
 
 use std::ops::ControlFlow;
 
@@ -18,6 +19,7 @@ use crate::{
     read::{self, Budget, latest::is_expired},
     scan::each_row,
     schedule::{expired_until, happened_until},
+    seeded,
     stored_event::Event,
 };
 
@@ -32,6 +34,8 @@ pub struct Preview {
     pub is_exact: bool,
     /// Those that the reader of a [`Release`] has not handled; without one, those that fit the limits and no group's query.
     pub undelivered: u64,
+    /// Those of the undelivered ones that have not happened.
+    pub scheduled: u64,
     /// The boundary has stored conditions.
     pub has_conditions: bool,
     /// The time by which ages were judged, milliseconds since 1970.
@@ -76,15 +80,21 @@ pub fn preview(
 ) -> Result<Preview, Fault> {
     let groups = Backlog::all(source, boundary)?;
     let removes_settled = boundary.definition.retention == Retention::UntilSettled && !groups.is_empty();
+    let all = Backlog::after(Position::NONE);
+    let safe_after = safe_after(source, &groups, &all)?;
     let (mut preview, rest) = count(source, boundary, now_ms, budget, |event, is_excess| {
         Ok(match is_excess {
             true => Fate::Removed,
-            false if !removes_settled || is_needed(source, &groups, event)? => Fate::Kept,
+            false if !removes_settled || event.position() > safe_after => Fate::KeptWithRest,
+            false if is_needed(source, &groups, event)? => Fate::Kept,
             false => Fate::removed(!groups.iter().any(|group| group.matches(event))),
         })
     })?;
     // The counters say how much a limit takes beyond where the budget ended.
     (preview.events, preview.bytes) = (preview.events + rest.0, preview.bytes + rest.1);
+    if removes_settled && safe_after == LAST {
+        add_upcoming(source, boundary, (&all, &groups), &mut preview, budget)?;
+    }
     Ok(preview)
 }
 
@@ -135,8 +145,6 @@ pub fn preview_release(
         },
         Release::NewGroup { query, start } if until_settled && groups.is_empty() => {
             groups.push(Backlog::after(*start).matching(query.as_ref()));
-            // They would only put the loss off.
-            others.clear();
             Some(Backlog::after(Position::NONE))
         }
         Release::Reader(_) | Release::NewGroup { .. } => None,
@@ -144,18 +152,64 @@ pub fn preview_release(
     let Some(released) = released else { return nothing };
     let hold = others.iter().map(|hold| hold.position).min().unwrap_or(LAST);
     let removes_settled = until_settled && !groups.is_empty();
-    let counted = count(source, boundary, now_ms, budget, |event, is_excess| {
-        if !(is_excess || removes_settled) || hold < event.position() || is_needed(source, &groups, event)? {
-            return Ok(Fate::Kept);
+    let safe_after = if matches!(release, Release::Pending(_)) {
+        Position::NONE
+    } else {
+        safe_after(source, &groups, &released)?
+    };
+    let mut is_held = false;
+    let (mut preview, _) = count(source, boundary, now_ms, budget, |event, is_excess| {
+        if !(is_excess || removes_settled) || is_held && event.position() > safe_after {
+            return Ok(Fate::KeptWithRest);
         }
-        Ok(Fate::removed(released.needs(source, event)?))
-    });
-    Ok(counted?.0)
+        let is_needed = is_needed(source, &groups, event)?;
+        is_held |= is_needed || hold < event.position();
+        let is_lost = !is_needed && released.needs(source, event)?;
+        // What is settled and held goes later, with or without this command.
+        Ok(if is_held && !is_lost { Fate::Kept } else { Fate::removed(is_lost) })
+    })?;
+    if removes_settled && safe_after == LAST {
+        add_upcoming(source, boundary, (&released, &groups), &mut preview, budget)?;
+    }
+    Ok(preview)
+}
+
+/// A position after which one of `groups` needs all that `released` needs, so that a long backlog need not be read.
+fn safe_after(
+    source: &(impl Read + ?Sized),
+    groups: &[Backlog],
+    released: &Backlog,
+) -> Result<Position, Fault> {
+    let first = groups.iter().rev().find_map(|group| group.includes_after(source, released).transpose());
+    first.unwrap_or(Ok(LAST))
+}
+
+/// Adds the scheduled events that only `released` would get.
+fn add_upcoming(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    (released, groups): (&Backlog, &[Backlog]),
+    preview: &mut Preview,
+    budget: &mut dyn Budget,
+) -> Result<(), Fault> {
+    preview.is_exact &= read::each_upcoming(source, boundary, preview.clock_ms, budget, |event, bytes| {
+        if released.matches(event)
+            && !groups.iter().any(|group| group.matches(event))
+            && !seeded!(PreviewSkipsScheduled)
+        {
+            preview.scheduled += 1;
+            preview.bytes += bytes as u64;
+        }
+    })?;
+    preview.events += preview.scheduled;
+    preview.undelivered += preview.scheduled;
+    Ok(())
 }
 
 enum Fate {
-    /// And so are all later events.
     Kept,
+    /// And so are all later events.
+    KeptWithRest,
     Removed,
     RemovedUndelivered,
 }
@@ -166,14 +220,14 @@ impl Fate {
     }
 }
 
-/// Counts the oldest events until one is kept. `fate` is told whether an event exceeds a limit. Also returns the events and bytes
+/// Counts the events that have happened. `fate` is told whether an event exceeds a limit. Also returns the events and bytes
 /// by which the boundary exceeds its limits after those.
 fn count(
     source: &(impl Read + ?Sized),
     boundary: &Boundary,
     now_ms: u64,
     budget: &mut dyn Budget,
-    fate: impl Fn(&Event, bool) -> Result<Fate, Fault>,
+    mut fate: impl FnMut(&Event, bool) -> Result<Fate, Fault>,
 ) -> Result<(Preview, (u64, u64)), Fault> {
     let clock_ms = now_ms.max(read::clock_ms(source)?);
     let mut preview =
@@ -188,7 +242,8 @@ fn count(
         }
         let event = Event::decode(tables::parse_event_key(physical)?, value.clone())?;
         match fate(&event, excess.takes(physical, value)?)? {
-            Fate::Kept => return Ok(ControlFlow::Break(())),
+            Fate::Kept => return Ok(ControlFlow::Continue(())),
+            Fate::KeptWithRest => return Ok(ControlFlow::Break(())),
             Fate::Removed => {}
             Fate::RemovedUndelivered => preview.undelivered += 1,
         }

@@ -95,10 +95,11 @@ fn resolve() -> ResolveConditional {
         time_ms: 3,
         first_event_id: id(9),
         resolutions: vec![
-            Resolution { event: event(1), verdict: FireOrDrop::Fire(checked) },
+            Resolution { event: event(1), verdict: FireOrDrop::Fire(checked), missed: Vec::new() },
             Resolution {
                 event: event(2),
                 verdict: FireOrDrop::Drop { observation_index: 1, actual: Position::NONE },
+                missed: Vec::new(),
             },
         ],
     }

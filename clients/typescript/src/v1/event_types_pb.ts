@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/event_types.proto.
  */
 export const file_tidemark_v1_event_types: GenFile = /*@__PURE__*/
-  fileDesc("Ch10aWRlbWFyay92MS9ldmVudF90eXBlcy5wcm90bxILdGlkZW1hcmsudjEijgEKFUxpc3RFdmVudFR5cGVzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRISCgpmcm9tX3Rva2VuGAIgASgJEg0KBWNvdW50GAMgASgNEjEKC2NvbnNpc3RlbmN5GAQgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5Eg0KBWZyZXNoGAUgASgIIrkCChZMaXN0RXZlbnRUeXBlc1Jlc3BvbnNlEiwKBXR5cGVzGAEgAygLMh0udGlkZW1hcmsudjEuRXZlbnRUeXBlU3VtbWFyeRISCgpuZXh0X3Rva2VuGAIgASgJEhAKCGNvbXBsZXRlGAMgASgIEiwKDWNvdW50ZWRfYWZ0ZXIYBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgpjb3VudGVkX3RvGAUgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFgoOZXZlbnRzX2NvdW50ZWQYBiABKAQSFQoNZXZlbnRzX3N0b3JlZBgHIAEoBBIXCg9ldmVudHNfdW5saXN0ZWQYCCABKAQSKgoKcmVhZF9zdGF0ZRgJIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZSLRAQoQRXZlbnRUeXBlU3VtbWFyeRIMCgRuYW1lGAEgASgJEg4KBmV2ZW50cxgCIAEoBBItCg5maXJzdF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiwKDWxhc3RfcG9zaXRpb24YBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgZmaWVsZHMYBSADKAsyGS50aWRlbWFyay52MS5GaWVsZFN1bW1hcnkSFwoPaGFzX21vcmVfZmllbGRzGAYgASgIIoMBCgxGaWVsZFN1bW1hcnkSDAoEbmFtZRgBIAEoCRIOCgZldmVudHMYAiABKAQSDwoHc3RyaW5ncxgDIAEoBBIPCgdudW1iZXJzGAQgASgEEhAKCGJvb2xlYW5zGAUgASgEEg0KBW51bGxzGAYgASgEEhIKCmF0dHJpYnV0ZXMYByABKAQiVgoPRXZlbnRUeXBlU2NoZW1hEhIKCmV2ZW50X3R5cGUYASABKAkSDgoGc2NoZW1hGAIgASgJEg4KBm51bWJlchgDIAEoDRIPCgdyZXRpcmVkGAQgASgIImkKFURlY2xhcmVTY2hlbWFzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRItCgdzY2hlbWFzGAIgAygLMhwudGlkZW1hcmsudjEuRXZlbnRUeXBlU2NoZW1hEg8KB2RyeV9ydW4YAyABKAgifwoWRGVjbGFyZVNjaGVtYXNSZXNwb25zZRIsCgdzY2hlbWFzGAEgAygLMhsudGlkZW1hcmsudjEuRGVjbGFyZWRTY2hlbWESJQoEbW9kZRgCIAEoDjIXLnRpZGVtYXJrLnYxLlNjaGVtYU1vZGUSEAoId2FybmluZ3MYAyADKAkiVQoORGVjbGFyZWRTY2hlbWESEgoKZXZlbnRfdHlwZRgBIAEoCRIOCgZudW1iZXIYAiABKA0SDgoGaXNfbmV3GAMgASgIEg8KB3JldGlyZWQYBCABKAgiWQoTUmV0aXJlU2NoZW1hUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRISCgpldmVudF90eXBlGAIgASgJEg4KBm51bWJlchgDIAEoDRIMCgR1bmRvGAQgASgIIigKFFJldGlyZVNjaGVtYVJlc3BvbnNlEhAKCGFjY2VwdGVkGAEgAygNIl0KFFNldFNjaGVtYU1vZGVSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEioKBG1vZGUYAiABKA4yFy50aWRlbWFyay52MS5TY2hlbWFNb2RlSACIAQFCBwoFX21vZGUiKQoVU2V0U2NoZW1hTW9kZVJlc3BvbnNlEhAKCGNvbXBsZXRlGAEgASgIIpABChJMaXN0U2NoZW1hc1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSEgoKZXZlbnRfdHlwZRgCIAEoCRISCgpmcm9tX2luZGV4GAMgASgNEg0KBWNvdW50GAQgASgNEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5In8KE0xpc3RTY2hlbWFzUmVzcG9uc2USLQoHc2NoZW1hcxgBIAMoCzIcLnRpZGVtYXJrLnYxLkV2ZW50VHlwZVNjaGVtYRISCgpuZXh0X2luZGV4GAIgASgNEiUKBG1vZGUYAyABKA4yFy50aWRlbWFyay52MS5TY2hlbWFNb2RlIoIBChVWYWxpZGF0ZUV2ZW50c1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSKAoGZXZlbnRzGAIgAygLMhgudGlkZW1hcmsudjEuRXZlbnRUb1NhdmUSLQoLY29uc2lzdGVuY3kYAyADKAsyGC50aWRlbWFyay52MS5PYnNlcnZhdGlvbiJEChZWYWxpZGF0ZUV2ZW50c1Jlc3BvbnNlEioKB3JlZnVzZWQYASADKAsyGS50aWRlbWFyay52MS5SZWZ1c2VkRXZlbnQiKgoMUmVmdXNlZEV2ZW50Eg0KBWluZGV4GAEgASgNEgsKA3doeRgCIAEoCSJ3ChFDaGVja1F1ZXJ5UmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5Ei0KB3NjaGVtYXMYAyADKAsyHC50aWRlbWFyay52MS5FdmVudFR5cGVTY2hlbWEiUwoSQ2hlY2tRdWVyeVJlc3BvbnNlEhAKCGNvbXBsZXRlGAEgASgIEisKCGZpbmRpbmdzGAIgAygLMhkudGlkZW1hcmsudjEuUXVlcnlGaW5kaW5nImUKDFF1ZXJ5RmluZGluZxISCgpldmVudF90eXBlGAEgASgJEg0KBWZpZWxkGAIgASgJEhEKCWpzb25fdHlwZRgDIAEoCRIOCgZldmVudHMYBCABKAQSDwoHbWVzc2FnZRgFIAEoCTLrBAoKRXZlbnRUeXBlcxJZCg5MaXN0RXZlbnRUeXBlcxIiLnRpZGVtYXJrLnYxLkxpc3RFdmVudFR5cGVzUmVxdWVzdBojLnRpZGVtYXJrLnYxLkxpc3RFdmVudFR5cGVzUmVzcG9uc2USWQoORGVjbGFyZVNjaGVtYXMSIi50aWRlbWFyay52MS5EZWNsYXJlU2NoZW1hc1JlcXVlc3QaIy50aWRlbWFyay52MS5EZWNsYXJlU2NoZW1hc1Jlc3BvbnNlElMKDFJldGlyZVNjaGVtYRIgLnRpZGVtYXJrLnYxLlJldGlyZVNjaGVtYVJlcXVlc3QaIS50aWRlbWFyay52MS5SZXRpcmVTY2hlbWFSZXNwb25zZRJWCg1TZXRTY2hlbWFNb2RlEiEudGlkZW1hcmsudjEuU2V0U2NoZW1hTW9kZVJlcXVlc3QaIi50aWRlbWFyay52MS5TZXRTY2hlbWFNb2RlUmVzcG9uc2USUAoLTGlzdFNjaGVtYXMSHy50aWRlbWFyay52MS5MaXN0U2NoZW1hc1JlcXVlc3QaIC50aWRlbWFyay52MS5MaXN0U2NoZW1hc1Jlc3BvbnNlElkKDlZhbGlkYXRlRXZlbnRzEiIudGlkZW1hcmsudjEuVmFsaWRhdGVFdmVudHNSZXF1ZXN0GiMudGlkZW1hcmsudjEuVmFsaWRhdGVFdmVudHNSZXNwb25zZRJNCgpDaGVja1F1ZXJ5Eh4udGlkZW1hcmsudjEuQ2hlY2tRdWVyeVJlcXVlc3QaHy50aWRlbWFyay52MS5DaGVja1F1ZXJ5UmVzcG9uc2ViBnByb3RvMw", [file_tidemark_v1_boundaries, file_tidemark_v1_event_store, file_tidemark_v1_types]);
+  fileDesc("Ch10aWRlbWFyay92MS9ldmVudF90eXBlcy5wcm90bxILdGlkZW1hcmsudjEipgEKFUxpc3RFdmVudFR5cGVzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRISCgpmcm9tX3Rva2VuGAIgASgJEg0KBWNvdW50GAMgASgNEjEKC2NvbnNpc3RlbmN5GAQgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5Eg0KBWZyZXNoGAUgASgIEhYKDndpdGhfc2NoZWR1bGVkGAYgASgIItUCChZMaXN0RXZlbnRUeXBlc1Jlc3BvbnNlEiwKBXR5cGVzGAEgAygLMh0udGlkZW1hcmsudjEuRXZlbnRUeXBlU3VtbWFyeRISCgpuZXh0X3Rva2VuGAIgASgJEhAKCGNvbXBsZXRlGAMgASgIEiwKDWNvdW50ZWRfYWZ0ZXIYBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIpCgpjb3VudGVkX3RvGAUgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFgoOZXZlbnRzX2NvdW50ZWQYBiABKAQSFQoNZXZlbnRzX3N0b3JlZBgHIAEoBBIXCg9ldmVudHNfdW5saXN0ZWQYCCABKAQSKgoKcmVhZF9zdGF0ZRgJIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZRIaChJoYXNfbW9yZV9zY2hlZHVsZWQYCiABKAgi5AEKEEV2ZW50VHlwZVN1bW1hcnkSDAoEbmFtZRgBIAEoCRIOCgZldmVudHMYAiABKAQSLQoOZmlyc3RfcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIsCg1sYXN0X3Bvc2l0aW9uGAQgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SKQoGZmllbGRzGAUgAygLMhkudGlkZW1hcmsudjEuRmllbGRTdW1tYXJ5EhcKD2hhc19tb3JlX2ZpZWxkcxgGIAEoCBIRCglzY2hlZHVsZWQYByABKAQigwEKDEZpZWxkU3VtbWFyeRIMCgRuYW1lGAEgASgJEg4KBmV2ZW50cxgCIAEoBBIPCgdzdHJpbmdzGAMgASgEEg8KB251bWJlcnMYBCABKAQSEAoIYm9vbGVhbnMYBSABKAQSDQoFbnVsbHMYBiABKAQSEgoKYXR0cmlidXRlcxgHIAEoBCJWCg9FdmVudFR5cGVTY2hlbWESEgoKZXZlbnRfdHlwZRgBIAEoCRIOCgZzY2hlbWEYAiABKAkSDgoGbnVtYmVyGAMgASgNEg8KB3JldGlyZWQYBCABKAgiegoVRGVjbGFyZVNjaGVtYXNSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEi0KB3NjaGVtYXMYAiADKAsyHC50aWRlbWFyay52MS5FdmVudFR5cGVTY2hlbWESDwoHZHJ5X3J1bhgDIAEoCBIPCgdjb25maXJtGAQgASgIIn8KFkRlY2xhcmVTY2hlbWFzUmVzcG9uc2USLAoHc2NoZW1hcxgBIAMoCzIbLnRpZGVtYXJrLnYxLkRlY2xhcmVkU2NoZW1hEiUKBG1vZGUYAiABKA4yFy50aWRlbWFyay52MS5TY2hlbWFNb2RlEhAKCHdhcm5pbmdzGAMgAygJIlUKDkRlY2xhcmVkU2NoZW1hEhIKCmV2ZW50X3R5cGUYASABKAkSDgoGbnVtYmVyGAIgASgNEg4KBmlzX25ldxgDIAEoCBIPCgdyZXRpcmVkGAQgASgIImsKE1JldGlyZVNjaGVtYVJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSEgoKZXZlbnRfdHlwZRgCIAEoCRIOCgZudW1iZXIYAyABKA0SDAoEdW5kbxgEIAEoCBIQCgh3aXRoZHJhdxgFIAEoCCI7ChRSZXRpcmVTY2hlbWFSZXNwb25zZRIQCghhY2NlcHRlZBgBIAMoDRIRCgl3aXRoZHJhd24YAiABKAkikAEKFFNldFNjaGVtYU1vZGVSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEioKBG1vZGUYAiABKA4yFy50aWRlbWFyay52MS5TY2hlbWFNb2RlSACIAQESMQoIcHJvZ3Jlc3MYAyABKAsyHy50aWRlbWFyay52MS5TY2hlbWFNb2RlUHJvZ3Jlc3NCBwoFX21vZGUiXAoVU2V0U2NoZW1hTW9kZVJlc3BvbnNlEhAKCGNvbXBsZXRlGAEgASgIEjEKCHByb2dyZXNzGAIgASgLMh8udGlkZW1hcmsudjEuU2NoZW1hTW9kZVByb2dyZXNzIooBChJTY2hlbWFNb2RlUHJvZ3Jlc3MSLQoOdW50aWxfcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIzCg1wcmV2aW91c19tb2RlGAIgASgOMhcudGlkZW1hcmsudjEuU2NoZW1hTW9kZUgAiAEBQhAKDl9wcmV2aW91c19tb2RlIpABChJMaXN0U2NoZW1hc1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSEgoKZXZlbnRfdHlwZRgCIAEoCRISCgpmcm9tX2luZGV4GAMgASgNEg0KBWNvdW50GAQgASgNEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5In8KE0xpc3RTY2hlbWFzUmVzcG9uc2USLQoHc2NoZW1hcxgBIAMoCzIcLnRpZGVtYXJrLnYxLkV2ZW50VHlwZVNjaGVtYRISCgpuZXh0X2luZGV4GAIgASgNEiUKBG1vZGUYAyABKA4yFy50aWRlbWFyay52MS5TY2hlbWFNb2RlIoIBChVWYWxpZGF0ZUV2ZW50c1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSKAoGZXZlbnRzGAIgAygLMhgudGlkZW1hcmsudjEuRXZlbnRUb1NhdmUSLQoLY29uc2lzdGVuY3kYAyADKAsyGC50aWRlbWFyay52MS5PYnNlcnZhdGlvbiJEChZWYWxpZGF0ZUV2ZW50c1Jlc3BvbnNlEioKB3JlZnVzZWQYASADKAsyGS50aWRlbWFyay52MS5SZWZ1c2VkRXZlbnQiKgoMUmVmdXNlZEV2ZW50Eg0KBWluZGV4GAEgASgNEgsKA3doeRgCIAEoCSKmAQoRQ2hlY2tRdWVyeVJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSIQoFcXVlcnkYAiABKAsyEi50aWRlbWFyay52MS5RdWVyeRItCgdzY2hlbWFzGAMgAygLMhwudGlkZW1hcmsudjEuRXZlbnRUeXBlU2NoZW1hEi0KDnVudGlsX3Bvc2l0aW9uGAQgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iggEKEkNoZWNrUXVlcnlSZXNwb25zZRIQCghjb21wbGV0ZRgBIAEoCBIrCghmaW5kaW5ncxgCIAMoCzIZLnRpZGVtYXJrLnYxLlF1ZXJ5RmluZGluZxItCg51bnRpbF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uImUKDFF1ZXJ5RmluZGluZxISCgpldmVudF90eXBlGAEgASgJEg0KBWZpZWxkGAIgASgJEhEKCWpzb25fdHlwZRgDIAEoCRIOCgZldmVudHMYBCABKAQSDwoHbWVzc2FnZRgFIAEoCTLrBAoKRXZlbnRUeXBlcxJZCg5MaXN0RXZlbnRUeXBlcxIiLnRpZGVtYXJrLnYxLkxpc3RFdmVudFR5cGVzUmVxdWVzdBojLnRpZGVtYXJrLnYxLkxpc3RFdmVudFR5cGVzUmVzcG9uc2USWQoORGVjbGFyZVNjaGVtYXMSIi50aWRlbWFyay52MS5EZWNsYXJlU2NoZW1hc1JlcXVlc3QaIy50aWRlbWFyay52MS5EZWNsYXJlU2NoZW1hc1Jlc3BvbnNlElMKDFJldGlyZVNjaGVtYRIgLnRpZGVtYXJrLnYxLlJldGlyZVNjaGVtYVJlcXVlc3QaIS50aWRlbWFyay52MS5SZXRpcmVTY2hlbWFSZXNwb25zZRJWCg1TZXRTY2hlbWFNb2RlEiEudGlkZW1hcmsudjEuU2V0U2NoZW1hTW9kZVJlcXVlc3QaIi50aWRlbWFyay52MS5TZXRTY2hlbWFNb2RlUmVzcG9uc2USUAoLTGlzdFNjaGVtYXMSHy50aWRlbWFyay52MS5MaXN0U2NoZW1hc1JlcXVlc3QaIC50aWRlbWFyay52MS5MaXN0U2NoZW1hc1Jlc3BvbnNlElkKDlZhbGlkYXRlRXZlbnRzEiIudGlkZW1hcmsudjEuVmFsaWRhdGVFdmVudHNSZXF1ZXN0GiMudGlkZW1hcmsudjEuVmFsaWRhdGVFdmVudHNSZXNwb25zZRJNCgpDaGVja1F1ZXJ5Eh4udGlkZW1hcmsudjEuQ2hlY2tRdWVyeVJlcXVlc3QaHy50aWRlbWFyay52MS5DaGVja1F1ZXJ5UmVzcG9uc2ViBnByb3RvMw", [file_tidemark_v1_boundaries, file_tidemark_v1_event_store, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.ListEventTypesRequest
@@ -52,6 +52,13 @@ export type ListEventTypesRequest = Message<"tidemark.v1.ListEventTypesRequest">
    * @generated from field: bool fresh = 5;
    */
   fresh: boolean;
+
+  /**
+   * A complete count also includes the scheduled events, as many as one page of a read may search.
+   *
+   * @generated from field: bool with_scheduled = 6;
+   */
+  withScheduled: boolean;
 };
 
 /**
@@ -125,6 +132,13 @@ export type ListEventTypesResponse = Message<"tidemark.v1.ListEventTypesResponse
    * @generated from field: tidemark.v1.ReadState read_state = 9;
    */
   readState?: ReadState | undefined;
+
+  /**
+   * `with_scheduled` has not reached all scheduled events.
+   *
+   * @generated from field: bool has_more_scheduled = 10;
+   */
+  hasMoreScheduled: boolean;
 };
 
 /**
@@ -149,6 +163,8 @@ export type EventTypeSummary = Message<"tidemark.v1.EventTypeSummary"> & {
   events: bigint;
 
   /**
+   * Both are absent if all events are scheduled.
+   *
    * @generated from field: tidemark.v1.Position first_position = 3;
    */
   firstPosition?: Position | undefined;
@@ -171,6 +187,13 @@ export type EventTypeSummary = Message<"tidemark.v1.EventTypeSummary"> & {
    * @generated from field: bool has_more_fields = 6;
    */
   hasMoreFields: boolean;
+
+  /**
+   * Those of `events` that have not happened yet.
+   *
+   * @generated from field: uint64 scheduled = 7;
+   */
+  scheduled: bigint;
 };
 
 /**
@@ -238,7 +261,7 @@ export const FieldSummarySchema: GenMessage<FieldSummary> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_event_types, 3);
 
 /**
- * A JSON Schema 2020-12 for the data of one event type.
+ * A JSON Schema, 2020-12 or draft-07, for the data of one event type.
  *
  * @generated from message tidemark.v1.EventTypeSchema
  */
@@ -297,6 +320,14 @@ export type DeclareSchemasRequest = Message<"tidemark.v1.DeclareSchemasRequest">
    * @generated from field: bool dry_run = 3;
    */
   dryRun: boolean;
+
+  /**
+   * Accepts that stored readers, such as consumer groups, miss a name that `x-formerly` links to theirs. Without it, a strict boundary
+   * answers INVALID_REQUEST for this field, names them, and changes nothing.
+   *
+   * @generated from field: bool confirm = 4;
+   */
+  confirm: boolean;
 };
 
 /**
@@ -323,7 +354,7 @@ export type DeclareSchemasResponse = Message<"tidemark.v1.DeclareSchemasResponse
   mode: SchemaMode;
 
   /**
-   * For the application's log: one for each schema that is retired.
+   * For the application's log: retired schemas, ignored keywords, readers that miss a renamed name, and indexes for such names.
    *
    * @generated from field: repeated string warnings = 3;
    */
@@ -398,6 +429,13 @@ export type RetireSchemaRequest = Message<"tidemark.v1.RetireSchemaRequest"> & {
    * @generated from field: bool undo = 4;
    */
   undo: boolean;
+
+  /**
+   * Also forgets its names and renames, as if it had never been declared.
+   *
+   * @generated from field: bool withdraw = 5;
+   */
+  withdraw: boolean;
 };
 
 /**
@@ -417,6 +455,13 @@ export type RetireSchemaResponse = Message<"tidemark.v1.RetireSchemaResponse"> &
    * @generated from field: repeated uint32 accepted = 1;
    */
   accepted: number[];
+
+  /**
+   * The text of the withdrawn schema. Empty after `withdraw`: the node runs an earlier release, and has only retired it.
+   *
+   * @generated from field: string withdrawn = 2;
+   */
+  withdrawn: string;
 };
 
 /**
@@ -441,6 +486,13 @@ export type SetSchemaModeRequest = Message<"tidemark.v1.SetSchemaModeRequest"> &
    * @generated from field: optional tidemark.v1.SchemaMode mode = 2;
    */
   mode?: SchemaMode | undefined;
+
+  /**
+   * Empty at first, then that of the previous response. Absent: each call counts up to the head, which may not end while others append.
+   *
+   * @generated from field: tidemark.v1.SchemaModeProgress progress = 3;
+   */
+  progress?: SchemaModeProgress | undefined;
 };
 
 /**
@@ -460,6 +512,11 @@ export type SetSchemaModeResponse = Message<"tidemark.v1.SetSchemaModeResponse">
    * @generated from field: bool complete = 1;
    */
   complete: boolean;
+
+  /**
+   * @generated from field: tidemark.v1.SchemaModeProgress progress = 2;
+   */
+  progress?: SchemaModeProgress | undefined;
 };
 
 /**
@@ -468,6 +525,34 @@ export type SetSchemaModeResponse = Message<"tidemark.v1.SetSchemaModeResponse">
  */
 export const SetSchemaModeResponseSchema: GenMessage<SetSchemaModeResponse> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_event_types, 11);
+
+/**
+ * How far a change to STRICT has come. The node checks the stored events, sets the mode, and checks those that came meanwhile.
+ *
+ * @generated from message tidemark.v1.SchemaModeProgress
+ */
+export type SchemaModeProgress = Message<"tidemark.v1.SchemaModeProgress"> & {
+  /**
+   * The head at which the current check ends.
+   *
+   * @generated from field: tidemark.v1.Position until_position = 1;
+   */
+  untilPosition?: Position | undefined;
+
+  /**
+   * Set during the second check: the mode to which its failure returns.
+   *
+   * @generated from field: optional tidemark.v1.SchemaMode previous_mode = 2;
+   */
+  previousMode?: SchemaMode | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.SchemaModeProgress.
+ * Use `create(SchemaModeProgressSchema)` to create a new message.
+ */
+export const SchemaModeProgressSchema: GenMessage<SchemaModeProgress> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_types, 12);
 
 /**
  * @generated from message tidemark.v1.ListSchemasRequest
@@ -508,7 +593,7 @@ export type ListSchemasRequest = Message<"tidemark.v1.ListSchemasRequest"> & {
  * Use `create(ListSchemasRequestSchema)` to create a new message.
  */
 export const ListSchemasRequestSchema: GenMessage<ListSchemasRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_types, 12);
+  messageDesc(file_tidemark_v1_event_types, 13);
 
 /**
  * @generated from message tidemark.v1.ListSchemasResponse
@@ -539,7 +624,7 @@ export type ListSchemasResponse = Message<"tidemark.v1.ListSchemasResponse"> & {
  * Use `create(ListSchemasResponseSchema)` to create a new message.
  */
 export const ListSchemasResponseSchema: GenMessage<ListSchemasResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_types, 13);
+  messageDesc(file_tidemark_v1_event_types, 14);
 
 /**
  * @generated from message tidemark.v1.ValidateEventsRequest
@@ -568,7 +653,7 @@ export type ValidateEventsRequest = Message<"tidemark.v1.ValidateEventsRequest">
  * Use `create(ValidateEventsRequestSchema)` to create a new message.
  */
 export const ValidateEventsRequestSchema: GenMessage<ValidateEventsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_types, 14);
+  messageDesc(file_tidemark_v1_event_types, 15);
 
 /**
  * @generated from message tidemark.v1.ValidateEventsResponse
@@ -587,7 +672,7 @@ export type ValidateEventsResponse = Message<"tidemark.v1.ValidateEventsResponse
  * Use `create(ValidateEventsResponseSchema)` to create a new message.
  */
 export const ValidateEventsResponseSchema: GenMessage<ValidateEventsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_types, 15);
+  messageDesc(file_tidemark_v1_event_types, 16);
 
 /**
  * @generated from message tidemark.v1.RefusedEvent
@@ -609,7 +694,7 @@ export type RefusedEvent = Message<"tidemark.v1.RefusedEvent"> & {
  * Use `create(RefusedEventSchema)` to create a new message.
  */
 export const RefusedEventSchema: GenMessage<RefusedEvent> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_types, 16);
+  messageDesc(file_tidemark_v1_event_types, 17);
 
 /**
  * @generated from message tidemark.v1.CheckQueryRequest
@@ -631,6 +716,13 @@ export type CheckQueryRequest = Message<"tidemark.v1.CheckQueryRequest"> & {
    * @generated from field: repeated tidemark.v1.EventTypeSchema schemas = 3;
    */
   schemas: EventTypeSchema[];
+
+  /**
+   * The `until_position` of the previous response, so that the count ends while others append. Absent: the head.
+   *
+   * @generated from field: tidemark.v1.Position until_position = 4;
+   */
+  untilPosition?: Position | undefined;
 };
 
 /**
@@ -638,7 +730,7 @@ export type CheckQueryRequest = Message<"tidemark.v1.CheckQueryRequest"> & {
  * Use `create(CheckQueryRequestSchema)` to create a new message.
  */
 export const CheckQueryRequestSchema: GenMessage<CheckQueryRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_types, 17);
+  messageDesc(file_tidemark_v1_event_types, 18);
 
 /**
  * @generated from message tidemark.v1.CheckQueryResponse
@@ -657,6 +749,13 @@ export type CheckQueryResponse = Message<"tidemark.v1.CheckQueryResponse"> & {
    * @generated from field: repeated tidemark.v1.QueryFinding findings = 2;
    */
   findings: QueryFinding[];
+
+  /**
+   * The check covers the events that were stored when this was the head, including the scheduled ones.
+   *
+   * @generated from field: tidemark.v1.Position until_position = 3;
+   */
+  untilPosition?: Position | undefined;
 };
 
 /**
@@ -664,7 +763,7 @@ export type CheckQueryResponse = Message<"tidemark.v1.CheckQueryResponse"> & {
  * Use `create(CheckQueryResponseSchema)` to create a new message.
  */
 export const CheckQueryResponseSchema: GenMessage<CheckQueryResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_types, 18);
+  messageDesc(file_tidemark_v1_event_types, 19);
 
 /**
  * Stored events that a query may miss.
@@ -707,7 +806,7 @@ export type QueryFinding = Message<"tidemark.v1.QueryFinding"> & {
  * Use `create(QueryFindingSchema)` to create a new message.
  */
 export const QueryFindingSchema: GenMessage<QueryFinding> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_types, 19);
+  messageDesc(file_tidemark_v1_event_types, 20);
 
 /**
  * Describes the events of a boundary, and manages their schemas. All calls are safe to repeat.
@@ -738,7 +837,7 @@ export const EventTypes: GenService<{
     output: typeof DeclareSchemasResponseSchema;
   },
   /**
-   * Stops accepting a schema.
+   * Stops accepting a schema, or withdraws it.
    *
    * @generated from rpc tidemark.v1.EventTypes.RetireSchema
    */

@@ -315,7 +315,7 @@ export type ChangeGroupQueryResponse = Message<"tidemark.v1.ChangeGroupQueryResp
   group?: Group | undefined;
 
   /**
-   * Events of the backlog that the new query does not match. They are not delivered.
+   * Events of the backlog, and scheduled ones, that the new query does not match. They are not delivered.
    *
    * @generated from field: uint64 dropped = 2;
    */

@@ -153,7 +153,11 @@ async fn a_declaration_beyond_a_limit_adds_nothing() {
         };
         let schemas = types.flat_map(|name| (0..each).map(move |n| schema(name, n))).collect();
         let declared = client
-            .declare_schemas(v1::DeclareSchemasRequest { boundary: "b".to_owned(), schemas, dry_run: false })
+            .declare_schemas(v1::DeclareSchemasRequest {
+                boundary: "b".to_owned(),
+                schemas,
+                ..Default::default()
+            })
             .await;
         declared.err().map(|error| error.to_string()).unwrap_or_default()
     };

@@ -42,6 +42,10 @@ free.a.b=1 and map.any=1 and coded.any=1 and a.b=1 and a exists
 pay.iban=a and pay.card=1 and pay.kind=card and pay.kind=bank
 pay.kind=cart | did you mean card?
 pay.cart=1 | did you mean pay.card?
+currency=EUR and amount=1 | no selected type has amount together with currency
+@type in (Earned, Spent) and currency=EUR and amount=1 | together with
+currency=EUR and not amount exists
+(currency=EUR or amount=1) and (tags=true or status=Paid)
 tree=1
 tree=a | is a number
 ";
@@ -70,8 +74,11 @@ pub async fn make_strict(client: &Client, name: &str) {
         schema: schema.to_string(),
         ..Default::default()
     });
-    let request =
-        v1::DeclareSchemasRequest { boundary: name.to_owned(), schemas: schemas.into(), dry_run: false };
+    let request = v1::DeclareSchemasRequest {
+        boundary: name.to_owned(),
+        schemas: schemas.into(),
+        ..Default::default()
+    };
     client.declare_schemas(request).await.expect("they are declared");
     client.set_schema_mode(name, v1::SchemaMode::Strict).await.expect("it becomes strict");
 }
@@ -138,10 +145,47 @@ async fn each_slip_is_refused_on_every_way_in_and_a_read_only_warns() {
         shell.ok(&line(command)).await;
         shell.fails(&line(&command.replace("old", "new")), "did you mean account?").await;
     }
+    let beside = "put wallet Spent --expect 'none: @type=Earned and currency=a' --expect 'none: @type=Spent and currency=a'";
+    for (command, why) in [
+        (beside, "consistency[1].query: Spent has no field currency"),
+        ("index create wallet a --field amout", "did you mean amount?"),
+        ("index create wallet a --field account", "did you mean account.id?"),
+        ("index create wallet a --field amount --where @type=Earned", "Earned has no field amount"),
+        ("group create wallet a --ordered-by curency", "did you mean currency?"),
+        ("group create wallet a --ordered-by account.id", "which a key does not enter"),
+    ] {
+        shell.fails(&line(command), why).await;
+    }
+    shell.ok(&line("group create wallet a --ordered-by currency")).await;
     shell.fails(&line("group change wallet old --query @type=Spend"), "did you mean Spent?").await;
     let later = r#"{"event_type":"Spent","delay_ms":60000,"fire_if":["none: acount=a"]}"#;
     shell.fails(&format!("echo '{later}' | {}", line("append wallet")), "fire_if[0].query").await;
     shell.ok(&line("put wallet Earned")).await;
     let partial = shell.ok(&line("count wallet '@type in (Earned, Spend)'")).await;
     assert_eq!(partial, "1\ntidemark: wallet has no type Spend; did you mean Spent?\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unknown_name_is_reported_until_a_schema_has_it_and_a_mistaken_schema_can_be_withdrawn() {
+    let (shell, _server) = Shell::with_server().await;
+    let declare = |schema: &str| format!(r#"echo '{{"Booked": {schema}}}' | tidemark type declare b -"#);
+    let own = declare(r#"{"properties": {"coupon": {}}}"#);
+    shell
+        .ok(&format!("tidemark boundary create b; {own}; tidemark boundary change b --schemas strict"))
+        .await;
+    shell.ok("tidemark put b Booked cupon=a --in 1h").await;
+    shell.prints("tidemark cluster status", "`tidemark type check b` names it").await;
+    shell.fails("tidemark type check b", "no schema has cupon (in 1)").await;
+    shell.prints("tidemark type list b", "1 (1 scheduled)").await;
+
+    shell.prints(&declare(r#"{"payload": {}}"#), "schema 2 of Booked in b accepts every object").await;
+    assert!(!shell.ok("tidemark type check b; tidemark cluster status").await.contains("no schema"));
+    let (slip, withdraw) =
+        ("tidemark put b Booked --expect 'none: kupon=a'", "tidemark type withdraw b Booked 2");
+    shell.fails(&format!("{slip}; {withdraw}"), "no other schema has cupon of Booked").await;
+    shell
+        .ok(&format!("tidemark type infer b | tidemark type declare b -; {withdraw}; {withdraw} > withdrawn"))
+        .await;
+    shell.fails(slip, "no field kupon").await;
+    shell.prints("tidemark type declare b withdrawn", "schema 4 is declared").await;
 }

@@ -211,3 +211,20 @@ mod clocks {
         assert_eq!(operator.json("count clicks").await["count"], 5);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_preview_counts_behind_a_needed_event_and_counts_scheduled_ones() {
+    let (shell, _server) = crate::support::shell::Shell::with_server().await;
+    let fill = r#"tidemark boundary create b --until-settled; tidemark put b Mail; tidemark put b Invoice; tidemark put b Invoice --in 1h
+        echo '{"event_type": "Invoice", "delay_ms": 3600000, "fire_if": ["none: @type=Paid"]}' | tidemark append b"#;
+    let (mailer, lost) = (
+        "tidemark group create b mailer --all --query @type=Mail",
+        "3 of them undelivered (2 still scheduled)",
+    );
+    shell.fails(&format!("{fill}; {mailer}"), lost).await;
+    shell
+        .fails(&format!("tidemark group create b all --all; {mailer}; tidemark group delete b all"), lost)
+        .await;
+    shell.fails("tidemark group change b all --query @type=Mail", "would drop 3 events").await;
+    shell.prints("tidemark boundary change b --keep-all; tidemark group delete b all; tidemark boundary change b --until-settled", lost).await;
+}

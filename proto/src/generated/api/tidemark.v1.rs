@@ -2657,6 +2657,9 @@ pub struct RetentionPreview {
     /// The cluster's time, by which ages were judged. Milliseconds since 1970.
     #[prost(uint64, tag = "6")]
     pub clock_ms: u64,
+    /// Those of `undelivered` that are scheduled. They are removed once they have happened.
+    #[prost(uint64, tag = "7")]
+    pub scheduled: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListHoldsRequest {
@@ -4385,7 +4388,7 @@ pub struct ChangeGroupQueryRequest {
 pub struct ChangeGroupQueryResponse {
     #[prost(message, optional, tag = "1")]
     pub group: ::core::option::Option<Group>,
-    /// Events of the backlog that the new query does not match. They are not delivered.
+    /// Events of the backlog, and scheduled ones, that the new query does not match. They are not delivered.
     #[prost(uint64, tag = "2")]
     pub dropped: u64,
     /// Events up to the floor that only the new query matches. Only a rewind delivers them.
@@ -6982,6 +6985,12 @@ pub struct MemberInfo {
     /// The part of its log that it keeps until the archive has it.
     #[prost(uint64, tag = "43")]
     pub archive_held_bytes: u64,
+    /// Strict boundaries to which it has appended a field or an attribute that no schema has: within 24 hours, and since their schemas
+    /// changed. At most 16.
+    #[prost(string, repeated, tag = "44")]
+    pub boundaries_with_unknown_names: ::prost::alloc::vec::Vec<
+        ::prost::alloc::string::String,
+    >,
 }
 /// Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
 /// conditions will be refused.
@@ -9098,6 +9107,9 @@ pub struct ListScheduledResponse {
     pub scheduled: u64,
     #[prost(message, optional, tag = "4")]
     pub read_state: ::core::option::Option<ReadState>,
+    /// Where the last scheduled event stands. A listing has all that were there at its first page once `next_position` is after this.
+    #[prost(message, optional, tag = "5")]
+    pub last_position: ::core::option::Option<Position>,
 }
 /// Names the event by its position or by its handle.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -12754,563 +12766,6 @@ pub mod reads_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EraseRequest {
-    #[prost(string, tag = "1")]
-    pub boundary: ::prost::alloc::string::String,
-    /// Which events. The cluster neither stores nor logs it.
-    #[prost(message, optional, tag = "2")]
-    pub query: ::core::option::Option<Query>,
-    /// What to remove: a name as in query texts with everything below it, `NAME^=PREFIX`, `@id`, `@metadata` or `@data`.
-    #[prost(string, repeated, tag = "3")]
-    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// If set, all other data, attributes and metadata are removed, too.
-    #[prost(string, repeated, tag = "4")]
-    pub all_except: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Names that may be removed although conditions or consumer groups use them.
-    #[prost(string, repeated, tag = "5")]
-    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Free text for the audit, such as a ticket number.
-    #[prost(string, tag = "6")]
-    pub reference: ::prost::alloc::string::String,
-    /// From the dry run, and required with `confirm`. It includes the time of the dry run: later saves are spared. It confirms only
-    /// a request that changes the fields and the events that the dry run has reported.
-    #[prost(string, tag = "7")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(bool, tag = "8")]
-    pub confirm: bool,
-    /// For the replay of an erasure that was accepted before: releases all names, and takes other events than the dry run had.
-    #[prost(bool, tag = "9")]
-    pub release_all: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EraseResponse {
-    #[prost(message, optional, tag = "1")]
-    pub erasure: ::core::option::Option<Erasure>,
-    /// What this call found before it changed anything.
-    #[prost(message, optional, tag = "2")]
-    pub report: ::core::option::Option<ErasureReport>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Erasure {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub boundary: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub reference: ::prost::alloc::string::String,
-    #[prost(string, repeated, tag = "4")]
-    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "5")]
-    pub all_except: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "6")]
-    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(enumeration = "ErasureState", tag = "7")]
-    pub state: i32,
-    /// It covers what was saved up to this time.
-    #[prost(message, optional, tag = "8")]
-    pub until: ::core::option::Option<::prost_types::Timestamp>,
-    #[prost(message, optional, tag = "9")]
-    pub finished_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// What was changed so far; in a dry run, what would be.
-    #[prost(uint64, tag = "10")]
-    pub events: u64,
-    #[prost(uint64, tag = "11")]
-    pub contexts: u64,
-    /// Pending events that match and compare an erased name in their `fire_if`, or whose `fire_if` would match other events.
-    #[prost(uint64, tag = "12")]
-    pub dropped_events: u64,
-    #[prost(uint64, tag = "13")]
-    pub parked_reasons: u64,
-    /// The archive still has the values. Only `ListErasures` sets this and the next field.
-    #[prost(bool, tag = "14")]
-    pub archived: bool,
-    /// When they are expected to expire there. Absent: never, because the archive is stopped or the erasure is unfinished.
-    #[prost(message, optional, tag = "15")]
-    pub archived_until: ::core::option::Option<::prost_types::Timestamp>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ErasureReport {
-    /// Including scheduled, pending and expired events.
-    #[prost(uint64, tag = "1")]
-    pub matches: u64,
-    /// At most 1,000.
-    #[prost(message, repeated, tag = "2")]
-    pub removed: ::prost::alloc::vec::Vec<RemovedField>,
-    /// Places that are kept although they contain a removed value, such as `field note` or `group mailer`. At most 1,000.
-    #[prost(string, repeated, tag = "3")]
-    pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Matching events that keep their fields, because they were saved after `Erasure.until`.
-    #[prost(uint64, tag = "4")]
-    pub spared: u64,
-    /// What this call has changed; in a dry run, what it would.
-    #[prost(message, optional, tag = "5")]
-    pub changed: ::core::option::Option<ErasureCounts>,
-}
-/// As the fields of `Erasure`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ErasureCounts {
-    #[prost(uint64, tag = "1")]
-    pub events: u64,
-    #[prost(uint64, tag = "2")]
-    pub contexts: u64,
-    #[prost(uint64, tag = "3")]
-    pub dropped_events: u64,
-    #[prost(uint64, tag = "4")]
-    pub parked_reasons: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RemovedField {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "2")]
-    pub events: u64,
-    /// Events with several values under one name here, which may be other people's.
-    #[prost(uint64, tag = "3")]
-    pub events_with_several: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListErasuresRequest {
-    /// Empty: all boundaries.
-    #[prost(string, tag = "1")]
-    pub boundary: ::prost::alloc::string::String,
-    /// The `next_id` of the previous page.
-    #[prost(string, tag = "2")]
-    pub from_id: ::prost::alloc::string::String,
-    /// The most erasures in the response; 0: all.
-    #[prost(uint32, tag = "3")]
-    pub count: u32,
-    #[prost(message, optional, tag = "4")]
-    pub consistency: ::core::option::Option<ReadConsistency>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListErasuresResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub erasures: ::prost::alloc::vec::Vec<Erasure>,
-    /// Empty on the last page.
-    #[prost(string, tag = "2")]
-    pub next_id: ::prost::alloc::string::String,
-}
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum ErasureState {
-    Unspecified = 0,
-    /// The result of a dry run.
-    Planned = 1,
-    Running = 2,
-    /// The request has to be repeated.
-    Interrupted = 3,
-    /// No read returns the values. Files have them until a scrub.
-    Finished = 4,
-    Scrubbing = 5,
-    /// No file of a member has the values.
-    Scrubbed = 6,
-}
-impl ErasureState {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "ERASURE_STATE_UNSPECIFIED",
-            Self::Planned => "ERASURE_STATE_PLANNED",
-            Self::Running => "ERASURE_STATE_RUNNING",
-            Self::Interrupted => "ERASURE_STATE_INTERRUPTED",
-            Self::Finished => "ERASURE_STATE_FINISHED",
-            Self::Scrubbing => "ERASURE_STATE_SCRUBBING",
-            Self::Scrubbed => "ERASURE_STATE_SCRUBBED",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "ERASURE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "ERASURE_STATE_PLANNED" => Some(Self::Planned),
-            "ERASURE_STATE_RUNNING" => Some(Self::Running),
-            "ERASURE_STATE_INTERRUPTED" => Some(Self::Interrupted),
-            "ERASURE_STATE_FINISHED" => Some(Self::Finished),
-            "ERASURE_STATE_SCRUBBING" => Some(Self::Scrubbing),
-            "ERASURE_STATE_SCRUBBED" => Some(Self::Scrubbed),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-pub mod erasures_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Removes fields from stored events; see docs/operations/erasure.md.
-    #[derive(Debug, Clone)]
-    pub struct ErasuresClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl ErasuresClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> ErasuresClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ErasuresClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ErasuresClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
-        /// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
-        pub async fn erase(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EraseRequest>,
-        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidemark.v1.Erasures/Erase",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidemark.v1.Erasures", "Erase"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists the erasures in the boundaries that the caller manages, the newest first.
-        pub async fn list_erasures(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListErasuresRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListErasuresResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tidemark.v1.Erasures/ListErasures",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tidemark.v1.Erasures", "ListErasures"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod erasures_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ErasuresServer.
-    #[async_trait]
-    pub trait Erasures: std::marker::Send + std::marker::Sync + 'static {
-        /// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
-        /// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
-        async fn erase(
-            &self,
-            request: tonic::Request<super::EraseRequest>,
-        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status>;
-        /// Lists the erasures in the boundaries that the caller manages, the newest first.
-        async fn list_erasures(
-            &self,
-            request: tonic::Request<super::ListErasuresRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListErasuresResponse>,
-            tonic::Status,
-        >;
-    }
-    /// Removes fields from stored events; see docs/operations/erasure.md.
-    #[derive(Debug)]
-    pub struct ErasuresServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ErasuresServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ErasuresServer<T>
-    where
-        T: Erasures,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/tidemark.v1.Erasures/Erase" => {
-                    #[allow(non_camel_case_types)]
-                    struct EraseSvc<T: Erasures>(pub Arc<T>);
-                    impl<T: Erasures> tonic::server::UnaryService<super::EraseRequest>
-                    for EraseSvc<T> {
-                        type Response = super::EraseResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EraseRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Erasures>::erase(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EraseSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tidemark.v1.Erasures/ListErasures" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListErasuresSvc<T: Erasures>(pub Arc<T>);
-                    impl<
-                        T: Erasures,
-                    > tonic::server::UnaryService<super::ListErasuresRequest>
-                    for ListErasuresSvc<T> {
-                        type Response = super::ListErasuresResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListErasuresRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Erasures>::list_erasures(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListErasuresSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for ErasuresServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "tidemark.v1.Erasures";
-    impl<T> tonic::server::NamedService for ErasuresServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListEventTypesRequest {
     #[prost(string, tag = "1")]
@@ -13326,6 +12781,9 @@ pub struct ListEventTypesRequest {
     /// Discards earlier results, which include events that have expired or were removed since. A token carries this along.
     #[prost(bool, tag = "5")]
     pub fresh: bool,
+    /// A complete count also includes the scheduled events, as many as one page of a read may search.
+    #[prost(bool, tag = "6")]
+    pub with_scheduled: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListEventTypesResponse {
@@ -13355,6 +12813,9 @@ pub struct ListEventTypesResponse {
     pub events_unlisted: u64,
     #[prost(message, optional, tag = "9")]
     pub read_state: ::core::option::Option<ReadState>,
+    /// `with_scheduled` has not reached all scheduled events.
+    #[prost(bool, tag = "10")]
+    pub has_more_scheduled: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EventTypeSummary {
@@ -13362,6 +12823,7 @@ pub struct EventTypeSummary {
     pub name: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub events: u64,
+    /// Both are absent if all events are scheduled.
     #[prost(message, optional, tag = "3")]
     pub first_position: ::core::option::Option<Position>,
     #[prost(message, optional, tag = "4")]
@@ -13372,6 +12834,9 @@ pub struct EventTypeSummary {
     /// Some names are not listed, because they are too long or the result has reached its limits.
     #[prost(bool, tag = "6")]
     pub has_more_fields: bool,
+    /// Those of `events` that have not happened yet.
+    #[prost(uint64, tag = "7")]
+    pub scheduled: u64,
 }
 /// All numbers count events. An event with several values, as in an array, counts once for each JSON type among them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13395,7 +12860,7 @@ pub struct FieldSummary {
     #[prost(uint64, tag = "7")]
     pub attributes: u64,
 }
-/// A JSON Schema 2020-12 for the data of one event type.
+/// A JSON Schema, 2020-12 or draft-07, for the data of one event type.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EventTypeSchema {
     #[prost(string, tag = "1")]
@@ -13419,6 +12884,10 @@ pub struct DeclareSchemasRequest {
     /// Returns the same response or error, and changes nothing. It needs only the permission of `ListSchemas`.
     #[prost(bool, tag = "3")]
     pub dry_run: bool,
+    /// Accepts that stored readers, such as consumer groups, miss a name that `x-formerly` links to theirs. Without it, a strict boundary
+    /// answers INVALID_REQUEST for this field, names them, and changes nothing.
+    #[prost(bool, tag = "4")]
+    pub confirm: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeclareSchemasResponse {
@@ -13427,7 +12896,7 @@ pub struct DeclareSchemasResponse {
     pub schemas: ::prost::alloc::vec::Vec<DeclaredSchema>,
     #[prost(enumeration = "SchemaMode", tag = "2")]
     pub mode: i32,
-    /// For the application's log: one for each schema that is retired.
+    /// For the application's log: retired schemas, ignored keywords, readers that miss a renamed name, and indexes for such names.
     #[prost(string, repeated, tag = "3")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -13455,12 +12924,18 @@ pub struct RetireSchemaRequest {
     /// Accepts the schema again.
     #[prost(bool, tag = "4")]
     pub undo: bool,
+    /// Also forgets its names and renames, as if it had never been declared.
+    #[prost(bool, tag = "5")]
+    pub withdraw: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RetireSchemaResponse {
     /// The numbers of the schemas that the type accepts now.
     #[prost(uint32, repeated, tag = "1")]
     pub accepted: ::prost::alloc::vec::Vec<u32>,
+    /// The text of the withdrawn schema. Empty after `withdraw`: the node runs an earlier release, and has only retired it.
+    #[prost(string, tag = "2")]
+    pub withdrawn: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetSchemaModeRequest {
@@ -13469,12 +12944,27 @@ pub struct SetSchemaModeRequest {
     /// Required.
     #[prost(enumeration = "SchemaMode", optional, tag = "2")]
     pub mode: ::core::option::Option<i32>,
+    /// Empty at first, then that of the previous response. Absent: each call counts up to the head, which may not end while others append.
+    #[prost(message, optional, tag = "3")]
+    pub progress: ::core::option::Option<SchemaModeProgress>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetSchemaModeResponse {
     /// False: the node is still counting the stored events for STRICT. Repeat the call.
     #[prost(bool, tag = "1")]
     pub complete: bool,
+    #[prost(message, optional, tag = "2")]
+    pub progress: ::core::option::Option<SchemaModeProgress>,
+}
+/// How far a change to STRICT has come. The node checks the stored events, sets the mode, and checks those that came meanwhile.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SchemaModeProgress {
+    /// The head at which the current check ends.
+    #[prost(message, optional, tag = "1")]
+    pub until_position: ::core::option::Option<Position>,
+    /// Set during the second check: the mode to which its failure returns.
+    #[prost(enumeration = "SchemaMode", optional, tag = "2")]
+    pub previous_mode: ::core::option::Option<i32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListSchemasRequest {
@@ -13534,6 +13024,9 @@ pub struct CheckQueryRequest {
     /// What the application expects of the selected types; they are not declared. A field that they do not require may be missing.
     #[prost(message, repeated, tag = "3")]
     pub schemas: ::prost::alloc::vec::Vec<EventTypeSchema>,
+    /// The `until_position` of the previous response, so that the count ends while others append. Absent: the head.
+    #[prost(message, optional, tag = "4")]
+    pub until_position: ::core::option::Option<Position>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckQueryResponse {
@@ -13543,6 +13036,9 @@ pub struct CheckQueryResponse {
     /// Ascending by type and field; at most a full page.
     #[prost(message, repeated, tag = "2")]
     pub findings: ::prost::alloc::vec::Vec<QueryFinding>,
+    /// The check covers the events that were stored when this was the head, including the scheduled ones.
+    #[prost(message, optional, tag = "3")]
+    pub until_position: ::core::option::Option<Position>,
 }
 /// Stored events that a query may miss.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -13704,7 +13200,7 @@ pub mod event_types_client {
                 .insert(GrpcMethod::new("tidemark.v1.EventTypes", "DeclareSchemas"));
             self.inner.unary(req, path, codec).await
         }
-        /// Stops accepting a schema.
+        /// Stops accepting a schema, or withdraws it.
         pub async fn retire_schema(
             &mut self,
             request: impl tonic::IntoRequest<super::RetireSchemaRequest>,
@@ -13863,7 +13359,7 @@ pub mod event_types_server {
             tonic::Response<super::DeclareSchemasResponse>,
             tonic::Status,
         >;
-        /// Stops accepting a schema.
+        /// Stops accepting a schema, or withdraws it.
         async fn retire_schema(
             &self,
             request: tonic::Request<super::RetireSchemaRequest>,
@@ -14334,6 +13830,572 @@ pub mod event_types_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "tidemark.v1.EventTypes";
     impl<T> tonic::server::NamedService for EventTypesServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EraseRequest {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// Which events. The cluster neither stores nor logs it.
+    #[prost(message, optional, tag = "2")]
+    pub query: ::core::option::Option<Query>,
+    /// What to remove: a name as in query texts with everything below it, `NAME^=PREFIX`, `@id`, `@metadata` or `@data`.
+    #[prost(string, repeated, tag = "3")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If set, all other data, attributes and metadata are removed, too.
+    #[prost(string, repeated, tag = "4")]
+    pub all_except: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Names that may be removed although conditions or consumer groups use them.
+    #[prost(string, repeated, tag = "5")]
+    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Free text for the audit, such as a ticket number.
+    #[prost(string, tag = "6")]
+    pub reference: ::prost::alloc::string::String,
+    /// From the dry run, and required with `confirm`. It includes the time of the dry run: later saves are spared. It confirms only
+    /// a request that changes the fields and the events that the dry run has reported.
+    #[prost(string, tag = "7")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(bool, tag = "8")]
+    pub confirm: bool,
+    /// For the replay of an erasure that was accepted before: releases all names, and takes other events than the dry run had.
+    #[prost(bool, tag = "9")]
+    pub release_all: bool,
+    /// For a replay: schemas whose renames count besides those of the boundary, which a backup may predate.
+    #[prost(message, repeated, tag = "10")]
+    pub schemas: ::prost::alloc::vec::Vec<EventTypeSchema>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EraseResponse {
+    #[prost(message, optional, tag = "1")]
+    pub erasure: ::core::option::Option<Erasure>,
+    /// What this call found before it changed anything.
+    #[prost(message, optional, tag = "2")]
+    pub report: ::core::option::Option<ErasureReport>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Erasure {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub boundary: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub reference: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "4")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    pub all_except: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "6")]
+    pub release: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(enumeration = "ErasureState", tag = "7")]
+    pub state: i32,
+    /// It covers what was saved up to this time.
+    #[prost(message, optional, tag = "8")]
+    pub until: ::core::option::Option<::prost_types::Timestamp>,
+    #[prost(message, optional, tag = "9")]
+    pub finished_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// What was changed so far; in a dry run, what would be.
+    #[prost(uint64, tag = "10")]
+    pub events: u64,
+    #[prost(uint64, tag = "11")]
+    pub contexts: u64,
+    /// Pending events that match and compare an erased name in their `fire_if`, or whose `fire_if` would match other events.
+    #[prost(uint64, tag = "12")]
+    pub dropped_events: u64,
+    #[prost(uint64, tag = "13")]
+    pub parked_reasons: u64,
+    /// The archive still has the values. Only `ListErasures` sets this and the next field.
+    #[prost(bool, tag = "14")]
+    pub archived: bool,
+    /// When they are expected to expire there. Absent: never, because the archive is stopped or the erasure is unfinished.
+    #[prost(message, optional, tag = "15")]
+    pub archived_until: ::core::option::Option<::prost_types::Timestamp>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ErasureReport {
+    /// Including scheduled, pending and expired events.
+    #[prost(uint64, tag = "1")]
+    pub matches: u64,
+    /// At most 1,000.
+    #[prost(message, repeated, tag = "2")]
+    pub removed: ::prost::alloc::vec::Vec<RemovedField>,
+    /// Places that are kept although they contain a removed value, such as `field note` or `group mailer`. At most 1,000.
+    #[prost(string, repeated, tag = "3")]
+    pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Matching events that keep their fields, because they were saved after `Erasure.until`.
+    #[prost(uint64, tag = "4")]
+    pub spared: u64,
+    /// What this call has changed; in a dry run, what it would.
+    #[prost(message, optional, tag = "5")]
+    pub changed: ::core::option::Option<ErasureCounts>,
+    /// Further names that the erasure covers because schemas link them to those of the request, such as `inbox of Registered`. At most 1,000.
+    #[prost(string, repeated, tag = "6")]
+    pub other_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Removed fields that an accepted schema requires, such as `email of Registered`. Applications may fail to decode those events.
+    #[prost(string, repeated, tag = "7")]
+    pub required: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// As the fields of `Erasure`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErasureCounts {
+    #[prost(uint64, tag = "1")]
+    pub events: u64,
+    #[prost(uint64, tag = "2")]
+    pub contexts: u64,
+    #[prost(uint64, tag = "3")]
+    pub dropped_events: u64,
+    #[prost(uint64, tag = "4")]
+    pub parked_reasons: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemovedField {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub events: u64,
+    /// Events with several values under one name here, which may be other people's.
+    #[prost(uint64, tag = "3")]
+    pub events_with_several: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListErasuresRequest {
+    /// Empty: all boundaries.
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// The `next_id` of the previous page.
+    #[prost(string, tag = "2")]
+    pub from_id: ::prost::alloc::string::String,
+    /// The most erasures in the response; 0: all.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+    #[prost(message, optional, tag = "4")]
+    pub consistency: ::core::option::Option<ReadConsistency>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListErasuresResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub erasures: ::prost::alloc::vec::Vec<Erasure>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ErasureState {
+    Unspecified = 0,
+    /// The result of a dry run.
+    Planned = 1,
+    Running = 2,
+    /// The request has to be repeated.
+    Interrupted = 3,
+    /// No read returns the values. Files have them until a scrub.
+    Finished = 4,
+    Scrubbing = 5,
+    /// No file of a member has the values.
+    Scrubbed = 6,
+}
+impl ErasureState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ERASURE_STATE_UNSPECIFIED",
+            Self::Planned => "ERASURE_STATE_PLANNED",
+            Self::Running => "ERASURE_STATE_RUNNING",
+            Self::Interrupted => "ERASURE_STATE_INTERRUPTED",
+            Self::Finished => "ERASURE_STATE_FINISHED",
+            Self::Scrubbing => "ERASURE_STATE_SCRUBBING",
+            Self::Scrubbed => "ERASURE_STATE_SCRUBBED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ERASURE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "ERASURE_STATE_PLANNED" => Some(Self::Planned),
+            "ERASURE_STATE_RUNNING" => Some(Self::Running),
+            "ERASURE_STATE_INTERRUPTED" => Some(Self::Interrupted),
+            "ERASURE_STATE_FINISHED" => Some(Self::Finished),
+            "ERASURE_STATE_SCRUBBING" => Some(Self::Scrubbing),
+            "ERASURE_STATE_SCRUBBED" => Some(Self::Scrubbed),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod erasures_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Removes fields from stored events; see docs/operations/erasure.md.
+    #[derive(Debug, Clone)]
+    pub struct ErasuresClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ErasuresClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ErasuresClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ErasuresClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ErasuresClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
+        /// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
+        pub async fn erase(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Erasures/Erase",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Erasures", "Erase"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the erasures in the boundaries that the caller manages, the newest first.
+        pub async fn list_erasures(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListErasuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListErasuresResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Erasures/ListErasures",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Erasures", "ListErasures"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod erasures_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ErasuresServer.
+    #[async_trait]
+    pub trait Erasures: std::marker::Send + std::marker::Sync + 'static {
+        /// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
+        /// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
+        async fn erase(
+            &self,
+            request: tonic::Request<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::EraseResponse>, tonic::Status>;
+        /// Lists the erasures in the boundaries that the caller manages, the newest first.
+        async fn list_erasures(
+            &self,
+            request: tonic::Request<super::ListErasuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListErasuresResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Removes fields from stored events; see docs/operations/erasure.md.
+    #[derive(Debug)]
+    pub struct ErasuresServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ErasuresServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ErasuresServer<T>
+    where
+        T: Erasures,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/tidemark.v1.Erasures/Erase" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseSvc<T: Erasures>(pub Arc<T>);
+                    impl<T: Erasures> tonic::server::UnaryService<super::EraseRequest>
+                    for EraseSvc<T> {
+                        type Response = super::EraseResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Erasures>::erase(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Erasures/ListErasures" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListErasuresSvc<T: Erasures>(pub Arc<T>);
+                    impl<
+                        T: Erasures,
+                    > tonic::server::UnaryService<super::ListErasuresRequest>
+                    for ListErasuresSvc<T> {
+                        type Response = super::ListErasuresResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListErasuresRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Erasures>::list_erasures(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListErasuresSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ErasuresServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "tidemark.v1.Erasures";
+    impl<T> tonic::server::NamedService for ErasuresServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -295,14 +295,6 @@ impl Unary for v1::ListRefusalsRequest {
     const PATH: &str = "/tidemark.v1.Access/ListRefusals";
     type Response = v1::ListRefusalsResponse;
 }
-impl Unary for v1::EraseRequest {
-    const PATH: &str = "/tidemark.v1.Erasures/Erase";
-    type Response = v1::EraseResponse;
-}
-impl Unary for v1::ListErasuresRequest {
-    const PATH: &str = "/tidemark.v1.Erasures/ListErasures";
-    type Response = v1::ListErasuresResponse;
-}
 impl Unary for v1::ListEventTypesRequest {
     const PATH: &str = "/tidemark.v1.EventTypes/ListEventTypes";
     type Response = v1::ListEventTypesResponse;
@@ -330,4 +322,12 @@ impl Unary for v1::ValidateEventsRequest {
 impl Unary for v1::CheckQueryRequest {
     const PATH: &str = "/tidemark.v1.EventTypes/CheckQuery";
     type Response = v1::CheckQueryResponse;
+}
+impl Unary for v1::EraseRequest {
+    const PATH: &str = "/tidemark.v1.Erasures/Erase";
+    type Response = v1::EraseResponse;
+}
+impl Unary for v1::ListErasuresRequest {
+    const PATH: &str = "/tidemark.v1.Erasures/ListErasures";
+    type Response = v1::ListErasuresResponse;
 }

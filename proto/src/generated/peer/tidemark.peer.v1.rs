@@ -793,6 +793,11 @@ pub struct DescribeResponse {
     /// Only from the member that writes the archive. It is newer than the replicated one.
     #[prost(message, optional, tag = "37")]
     pub archive_report: ::core::option::Option<crate::record::ArchiveReport>,
+    /// As in `tidemark.v1.MemberInfo`.
+    #[prost(string, repeated, tag = "38")]
+    pub boundaries_with_unknown_names: ::prost::alloc::vec::Vec<
+        ::prost::alloc::string::String,
+    >,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -494,12 +494,15 @@ pub struct ResolveConditional {
     #[prost(message, repeated, tag = "3")]
     pub resolutions: ::prost::alloc::vec::Vec<Resolution>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Resolution {
     #[prost(fixed64, tag = "1")]
     pub boundary_hash: u64,
     #[prost(fixed64, tag = "2")]
     pub handle: u64,
+    /// They count as further observations, after those of the event. Feature level 24.
+    #[prost(message, repeated, tag = "5")]
+    pub missed: ::prost::alloc::vec::Vec<MissedEvents>,
     #[prost(oneof = "resolution::Verdict", tags = "3, 4")]
     pub verdict: ::core::option::Option<resolution::Verdict>,
 }
@@ -514,6 +517,14 @@ pub mod resolution {
         #[prost(message, tag = "4")]
         Drop(super::RefutedObservation),
     }
+}
+/// The events that an observation means, but misses because they have other names. None may come after its position.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MissedEvents {
+    #[prost(uint32, tag = "1")]
+    pub observation_index: u32,
+    #[prost(message, optional, tag = "2")]
+    pub query: ::core::option::Option<Query>,
 }
 /// An observation that does not hold.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1830,6 +1841,9 @@ pub struct SchemaRow {
     pub schema: ::prost::alloc::string::String,
     #[prost(bool, tag = "4")]
     pub retired: bool,
+    /// It is retired, and its names count no more. Feature level 24.
+    #[prost(bool, tag = "5")]
+    pub withdrawn: bool,
 }
 /// The writer's report, or any member's request for one.
 #[derive(Clone, PartialEq, ::prost::Message)]

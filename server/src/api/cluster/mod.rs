@@ -79,6 +79,9 @@ impl Api {
             feature_level: self.raft.contacts().own_feature_level(),
             disk: self.raft.space().own(),
             costly_conditions,
+            boundaries_with_unknown_names: self
+                .validator
+                .with_unknown_names(|name| Some(self.catalog.get(name)?.revision())),
             scrubbed: self.scrubber.scrubs().scrubbed,
             scrub_activity: self.scrubber.activity(),
             disk_problem: disk_problem.map(|problem| problem.to_string()).unwrap_or_default(),
@@ -256,6 +259,7 @@ impl Api {
                 feature_level: described.feature_level,
                 free_bytes: described.disk.map(|disk| disk.free_bytes),
                 min_free_bytes: described.disk.map_or(0, |disk| disk.min_free_bytes),
+                boundaries_with_unknown_names: described.boundaries_with_unknown_names,
                 costly_conditions: described.costly_conditions.into_iter().map(costly_condition).collect(),
                 disk_problem: described.disk_problem,
                 draining: described.draining,

@@ -2,11 +2,12 @@
 
 mod run;
 
-use std::{ops::ControlFlow, time::Duration};
+use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Boundary, Fault,
+    catalog::schemas,
     command::{FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_PREVIEWS},
     erasure::{self, ErasureRow, ErasureState, Plan, Planner},
     read::{self, Budget},
@@ -20,6 +21,7 @@ use super::{Api, validate};
 use crate::{
     convert::{erasure as convert, errors},
     reads::ReadLevel,
+    schemas::renames,
 };
 
 /// An erasure goes on for as long as its caller waits, unless one step takes longer than this.
@@ -52,10 +54,11 @@ impl Api {
         let deadline = deadline.min(step_deadline());
         self.check_changeable(&request.boundary, deadline).await?;
         let mut valid = validate::erasure(request, &self.limits)?;
-        let found = self
-            .reads
-            .read(&request.boundary, ReadLevel::Linearizable, deadline, |_, boundary| Ok(boundary.clone()));
-        let (boundary, state) = found.await?;
+        let found =
+            self.reads.read(&request.boundary, ReadLevel::Linearizable, deadline, |view, boundary| {
+                Ok((boundary.clone(), Arc::new(schemas::read(view, boundary.hash())?)))
+            });
+        let ((boundary, schemas), state) = found.await?;
         self.router.await_level(FEATURE_LEVEL_ERASURE, deadline).await?;
         let is_new = valid.id.is_empty();
         if is_new {
@@ -73,7 +76,11 @@ impl Api {
                 "belongs to an erasure of another boundary or of other fields",
             ));
         }
-        let (planner, Plan { steps, mut report }) = self.plan_erasure(Planner::new(valid), &boundary).await?;
+        let (own, more) = (Arc::clone(&schemas), request.schemas.clone());
+        let planner = self.environment.blocking(move || renames::erasure_planner(valid, &own, &more)).await?;
+        let (planner, Plan { steps, report }) = self.plan_erasure(planner, &boundary).await?;
+        let (required, mut report) =
+            self.environment.blocking(move || (renames::required(&report, &schemas), report)).await;
         let before = known.as_ref().map(|(row, _)| row.clone());
         let is_finished = before.as_ref().is_some_and(|row| row.finished_at.is_some());
         let is_done = is_finished && steps.is_empty();
@@ -110,7 +117,7 @@ impl Api {
                 convert::to_message(finished, Some(ErasureState::Finished))
             }
         };
-        Ok(convert::to_response(erasure, &report))
+        Ok(convert::to_response(erasure, &report, required))
     }
 
     async fn stored_erasure(

@@ -17,22 +17,22 @@ use super::schemas::with_declared;
 use crate::{
     api::{Api, validate},
     reads::ReadLevel,
-    schemas::{Judgement, compile, wording},
+    schemas::{Judgement, Passed, Rules, compile, wording},
 };
 
-fn refusal(field: impl Into<String>, why: &str) -> ApiError {
+pub(super) fn refusal(field: impl Into<String>, why: &str) -> ApiError {
     ApiError::invalid(field, format!("{why} Nothing was written"))
 }
 
 impl Api {
-    /// The misfits of an append that may be written, or the outcome of its first attempt.
+    /// That an append may be written, or the outcome of its first attempt.
     pub(in crate::api) async fn judge(
         &self,
         boundary: &Boundary,
         request: Arc<AppendRequest>,
         indexes: Vec<u32>,
         deadline: Instant,
-    ) -> Result<Result<u64, AppendOutcome>, ApiError> {
+    ) -> Result<Result<Passed, AppendOutcome>, ApiError> {
         let (name, idempotency) =
             (&boundary.definition.name, request.idempotency.filter(|_| !seeded!(SchemasBeforeKey)));
         let judged = self.validator.with_rules(boundary, deadline, move |rules, cancelled| {
@@ -40,7 +40,7 @@ impl Api {
         });
         let (revision, field, why) = match judged.await? {
             // If these rules are later ones, apply rejects the request.
-            (_, Judgement::Passes(misfits)) => return Ok(Ok(misfits)),
+            (_, Judgement::Passes(passed)) => return Ok(Ok(passed)),
             (revision, Judgement::Refused(field, why)) => (revision, field, why),
         };
         // An attempt that earlier schemas let pass is either in this view, or is rejected by apply.
@@ -62,7 +62,7 @@ impl Api {
         }
     }
 
-    /// Why `boundary` would refuse `query` as a condition.
+    /// Why `boundary` would refuse `query` as a condition, now or once an event has a name that it lacks.
     pub(in crate::api) async fn slip(
         &self,
         boundary: &Boundary,
@@ -72,22 +72,29 @@ impl Api {
         if boundary.schema_mode != SchemaMode::Strict {
             return Ok(None);
         }
-        self.validator.with_rules(boundary, deadline, move |rules, _| Ok(rules.slip_of(&query))).await
+        let slip = self.validator.with_rules(boundary, deadline, move |rules, _| {
+            Ok(rules.slip_of(&query).or_else(|| Some(format!("the query {}", rules.lacking_names(&query)?))))
+        });
+        slip.await
     }
 
-    /// Checks the query of a group or an index.
+    /// Checks the definition of a group or an index. `find` returns the part of the request that has a mistake, and the mistake.
     pub(in crate::api) async fn refuse_slip(
         &self,
         name: &str,
-        field: &str,
-        query: Option<&Query>,
         deadline: Instant,
+        find: impl FnOnce(&Rules) -> Option<(&'static str, String)> + Send + 'static,
     ) -> Result<(), ApiError> {
-        let Some(query) = query else { return Ok(()) };
         self.reads.serving(deadline).await?;
         self.reads.refresh_catalog(deadline).await?;
-        let Some(boundary) = self.catalog.get(name) else { return Ok(()) };
-        self.slip(&boundary, query.clone(), deadline).await?.map_or(Ok(()), |why| Err(refusal(field, &why)))
+        let Some(boundary) = self.catalog.get(name).filter(|known| known.schema_mode == SchemaMode::Strict)
+        else {
+            return Ok(());
+        };
+        let check = self.validator.with_rules(&boundary, deadline, move |rules, _| {
+            find(rules).map_or(Ok(()), |(field, why)| Err(refusal(field, &why)))
+        });
+        check.await
     }
 
     /// Apply takes any string for a schema, and one that does not compile would refuse every append.
@@ -97,15 +104,17 @@ impl Api {
         deadline: Instant,
     ) -> Result<(), ApiError> {
         for row in request.rows.iter().filter(|row| row.key.first() == Some(&tables::SCHEMAS)) {
-            let value = row.value.clone();
-            let checked =
-                self.validator.in_turn(BoundaryHash::of(&request.boundary), deadline, move |_| {
-                    let row = schemas::imported(&value);
-                    compile(&row.ok_or_else(|| {
+            let (value, is_legacy) = (row.value.clone(), self.has_legacy_schemas(deadline).await);
+            let checked = self.validator.in_turn(BoundaryHash::of(&request.boundary), deadline, move |_| {
+                let row = schemas::imported(&value);
+                compile(
+                    &row.ok_or_else(|| {
                         ApiError::invalid("rows", "the schemas are damaged, or exceed a limit")
-                    })?)
-                    .map(drop)
-                });
+                    })?,
+                    is_legacy,
+                )
+                .map(drop)
+            });
             checked.await?;
         }
         Ok(())
@@ -172,21 +181,21 @@ impl Api {
         request: v1::CheckQueryRequest,
         deadline: Instant,
     ) -> Result<v1::CheckQueryResponse, ApiError> {
-        let v1::CheckQueryRequest { boundary: name, query, schemas } = request;
+        let v1::CheckQueryRequest { boundary: name, query, schemas, mut until_position } = request;
         let query = validate::checked_query(&name, query.as_ref(), &self.limits)?;
         validate::event_schemas(&schemas, &self.limits)?;
         let expected = self.validator.in_turn(BoundaryHash::of(&name), deadline, move |_| {
-            compile(&with_declared(SchemasRow::default(), &schemas)?.0)
+            compile(&with_declared(SchemasRow::default(), &schemas, false)?.0, false)
         });
         let expected = expected.await?;
-        let Some(gaps) =
-            self.with_census(&name, deadline, move |census| expected.gaps(&query, census)).await?
-        else {
-            return Ok(v1::CheckQueryResponse::default());
+        let gaps = self
+            .with_census(&name, &mut until_position, deadline, move |census| expected.gaps(&query, census));
+        let Some(gaps) = gaps.await? else {
+            return Ok(v1::CheckQueryResponse { until_position, ..Default::default() });
         };
         let gaps = gaps
             .map_err(|_| ApiError::invalid("query", "it takes too many steps; check its parts one by one"))?;
         let (findings, _) = self.full_page(0).take(gaps.into_iter().map(wording::finding));
-        Ok(v1::CheckQueryResponse { complete: true, findings })
+        Ok(v1::CheckQueryResponse { complete: true, findings, until_position })
     }
 }

@@ -1,9 +1,10 @@
 //! Lists the event types of a boundary.
 
-use std::{ops::Bound, time::Duration};
+use std::{ops::Bound, sync::Arc, time::Duration};
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
+    Boundary,
     counters::counters,
     read::{self, Census, FieldCounts, TypeCounts},
 };
@@ -13,8 +14,9 @@ use tokio::time::{Instant, timeout_at};
 use crate::{
     api::{Api, validate},
     census::Wanted,
-    convert::position_to_message,
+    convert::{position_from_message, position_to_message},
     reads::ReadLevel,
+    scan_budget::ScanBudget,
 };
 
 /// How long a call waits for the count before it reports progress.
@@ -70,44 +72,93 @@ impl Api {
         let (until, since_index) = (token.until.min(head), token.since_index.min(applied_index));
         let (wanted, size) = (Wanted { until, since_index, applied_index }, self.full_page(request.count));
         let is_first = request.from_token.is_empty();
-        let described =
-            self.censuses.describe(&boundary, wanted, wait_until(deadline), move |census, cut| {
-                let rest =
-                    census.types.range::<str, _>((Bound::Included(&*token.from_name), Bound::Unbounded));
-                let complete = census.counted_to >= until;
-                let (types, next) = size.take(rest.take_while(|_| complete || is_first).map(type_message));
-                let next_name =
-                    if complete { next.map(|next| next.name) } else { Some(token.from_name.clone()) };
-                v1::ListEventTypesResponse {
-                    types,
-                    next_token: next_name.map(|name| token.text(&name)).unwrap_or_default(),
-                    complete,
-                    counted_after: cut.map(position_to_message),
-                    counted_to: Some(position_to_message(census.counted_to)),
-                    events_counted: census.events,
-                    events_stored: stored.events.saturating_sub(stored.scheduled),
-                    events_unlisted: census.unlisted,
-                    read_state: Some(state),
-                }
-            });
-        timeout_at(deadline, described).await.map_err(|_| ApiError::DeadlineExceeded)?
+        let page = move |census: &Census, cut: Option<Position>, is_whole: bool| {
+            let rest = census.types.range::<str, _>((Bound::Included(&*token.from_name), Bound::Unbounded));
+            let complete = census.counted_to >= until;
+            let (types, next) = size.take(rest.take_while(|_| complete || is_first).map(type_message));
+            let next_name = if complete { next.map(|next| next.name) } else { Some(token.from_name.clone()) };
+            v1::ListEventTypesResponse {
+                types,
+                next_token: next_name.map(|name| token.text(&name)).unwrap_or_default(),
+                complete,
+                counted_after: cut.map(position_to_message),
+                counted_to: Some(position_to_message(census.counted_to)),
+                events_counted: census.events,
+                events_stored: stored.events.saturating_sub(stored.scheduled),
+                events_unlisted: census.unlisted,
+                read_state: Some(state),
+                has_more_scheduled: !is_whole,
+            }
+        };
+        let budgets = self.reads.read_budgets();
+        let upcoming = (request.with_scheduled && stored.scheduled > 0).then_some(budgets);
+        self.describe_census(boundary, wanted, upcoming, deadline, page).await
     }
 
-    /// Shows the count of all visible events to `describe`, if it is complete within a second.
+    /// Shows the count of all stored events to `describe`, if it reaches `until` within a second. That becomes the head if it is absent.
     pub(super) async fn with_census<T: Send + 'static>(
         &self,
         name: &str,
+        until: &mut Option<v1::Position>,
         deadline: Instant,
         describe: impl FnOnce(&Census) -> T + Send + 'static,
     ) -> Result<Option<T>, ApiError> {
         let view = self.reads.read(name, ReadLevel::Linearizable, deadline, |snapshot, boundary| {
             Ok((boundary.clone(), read::head(snapshot, boundary)?))
         });
-        let ((boundary, until), state) = view.await?;
-        let wanted = Wanted { until, since_index: 0, applied_index: state.applied_index };
-        let described = self.censuses.describe(&boundary, wanted, wait_until(deadline), move |census, _| {
-            (census.counted_to >= until).then(|| describe(census))
-        });
+        let ((boundary, head), state) = view.await?;
+        let end = position_from_message(until.get_or_insert(position_to_message(head))).min(head);
+        if end.commit_position < 0 || end.prepare_position < 0 {
+            return Err(ApiError::invalid("until_position", "must be absent, or that of a response"));
+        }
+        let wanted = Wanted { until: end, since_index: 0, applied_index: state.applied_index };
+        let (clock, time) = (Arc::clone(&self.environment.clock), deadline - Instant::now());
+        let budgets = move || ScanBudget::new(Arc::clone(&clock), u64::MAX, time.as_millis() as u64);
+        let describe = move |census: &Census, _, is_whole: bool| {
+            is_whole.then(|| (census.counted_to >= end).then(|| describe(census)))
+        };
+        self.describe_census(boundary, wanted, Some(budgets), deadline, describe)
+            .await?
+            .ok_or(ApiError::DeadlineExceeded)
+    }
+
+    /// With a budget for `upcoming` events, a complete count includes those. `describe` also gets the cut at which the count began,
+    /// and whether the budget has sufficed.
+    async fn describe_census<T: Send + 'static>(
+        &self,
+        boundary: Boundary,
+        wanted: Wanted,
+        upcoming: Option<impl Fn() -> ScanBudget + Send + Sync + 'static>,
+        deadline: Instant,
+        describe: impl FnOnce(&Census, Option<Position>, bool) -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let described = async {
+            let Some(budgets) = upcoming else {
+                return self
+                    .censuses
+                    .describe(&boundary, wanted, wait_until(deadline), |census, cut| {
+                        describe(census, cut, true)
+                    })
+                    .await;
+            };
+            let copy = self
+                .censuses
+                .describe(&boundary, wanted, wait_until(deadline), |census, cut| (census.clone(), cut));
+            let (counted, cut) = copy.await?;
+            let added = self.reads.read(
+                &boundary.definition.name,
+                ReadLevel::Local,
+                deadline,
+                move |view, current| {
+                    let mut census = counted.clone();
+                    let is_whole = census.counted_to < wanted.until
+                        || census.add_upcoming(view, current, &mut budgets())?;
+                    Ok((census, is_whole))
+                },
+            );
+            let (census, is_whole) = added.await?.0;
+            Ok(self.environment.blocking(move || describe(&census, cut, is_whole)).await)
+        };
         timeout_at(deadline, described).await.map_err(|_| ApiError::DeadlineExceeded)?
     }
 }
@@ -120,8 +171,9 @@ fn type_message((name, counts): (&String, &TypeCounts)) -> v1::EventTypeSummary 
     v1::EventTypeSummary {
         name: name.clone(),
         events: counts.events,
-        first_position: Some(position_to_message(counts.first)),
-        last_position: Some(position_to_message(counts.last)),
+        scheduled: counts.scheduled,
+        first_position: (counts.events > counts.scheduled).then(|| position_to_message(counts.first)),
+        last_position: (counts.events > counts.scheduled).then(|| position_to_message(counts.last)),
         fields: counts.fields.iter().map(field_message).collect(),
         has_more_fields: counts.has_more_fields,
     }

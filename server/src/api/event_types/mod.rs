@@ -3,4 +3,5 @@
 mod checks;
 mod list;
 mod mode;
+mod renames;
 mod schemas;

@@ -1,24 +1,26 @@
-//! Sets the mode of a boundary's schemas, and decides whether the boundary may become strict.
+//! Sets the mode of a boundary's schemas, and decides whether the boundary may be strict.
 
-use std::sync::Arc;
-
-use parking_lot::Mutex;
-use tidemark_proto::{ApiError, query_text::name_text, v1};
-use tidemark_schema::Schemas;
+use tidemark_proto::{ApiError, text::figures::counted, v1};
+use tidemark_schema::{Schemas, field_of};
 use tidemark_state_machine::{
-    catalog::schemas::{SchemaChange, SchemaMode, TYPES_MAX},
+    Boundary,
+    catalog::schemas::{SchemaChange, SchemaMode, SchemasRow, TYPES_MAX},
     read::Census,
 };
 use tokio::time::Instant;
 
 use crate::{
     api::Api,
-    reads::ReadLevel,
     schemas::{compile, wording},
 };
 
-/// Scheduled events that one view reads.
-const STEP_ROWS: usize = 1_024;
+/// The change for which stored events are checked.
+#[derive(Clone)]
+pub(super) enum Subject {
+    Mode,
+    /// Of a schema of this type.
+    Withdrawal(String),
+}
 
 impl Api {
     /// Sets what the schemas of a boundary do.
@@ -31,84 +33,99 @@ impl Api {
         request: v1::SetSchemaModeRequest,
         deadline: Instant,
     ) -> Result<v1::SetSchemaModeResponse, ApiError> {
-        let (name, mode) = (&request.boundary, request.mode.and_then(|mode| SchemaMode::try_from(mode).ok()));
-        let mode = mode.ok_or_else(|| ApiError::invalid("mode", "must be OFF, REPORT, ENFORCE or STRICT"))?;
-        loop {
-            let (mut boundary, row) = self.changeable_schemas(name, deadline).await?;
-            let before = row.mode();
-            let mut strict = None;
-            // Also if it is strict already: an earlier attempt may have ended before its second check.
-            if mode == SchemaMode::Strict {
-                let schemas =
-                    self.validator.in_turn(boundary.hash(), deadline, move |_| compile(&row)).await?;
-                if !self.check_stored(name, strict.insert(Arc::new(schemas)), deadline).await? {
-                    return Ok(v1::SetSchemaModeResponse { complete: false });
-                }
-            }
-            if before == mode {
-                break;
-            } else if !self.change_schemas(&mut boundary, SchemaChange::Mode(mode), deadline).await? {
-                continue;
-            }
-            // Appends went on between the check and the change.
-            let Some(schemas) = strict else { break };
-            let checked = self.check_stored(name, &schemas, deadline).await;
-            if !matches!(checked, Ok(true)) {
-                self.change_schemas(&mut boundary, SchemaChange::Mode(before), self.deadline(None)).await?;
-            }
-            return checked.map(|complete| v1::SetSchemaModeResponse { complete });
-        }
-        Ok(v1::SetSchemaModeResponse { complete: true })
+        self.set_mode(true, request, deadline).await
     }
 
-    /// Refuses stored types and names that are in no schema. False: they are still being counted.
-    async fn check_stored(
+    /// Only a caller who `may_read` learns the names of stored events.
+    pub(in crate::api) async fn set_mode(
         &self,
-        name: &str,
-        schemas: &Arc<Schemas>,
+        may_read: bool,
+        request: v1::SetSchemaModeRequest,
+        deadline: Instant,
+    ) -> Result<v1::SetSchemaModeResponse, ApiError> {
+        let known = |mode: Option<i32>| SchemaMode::try_from(mode?).ok();
+        let mode = known(request.mode)
+            .ok_or_else(|| ApiError::invalid("mode", "must be OFF, REPORT, ENFORCE or STRICT"))?;
+        let mut progress = request.progress.unwrap_or_default();
+        loop {
+            let (mut boundary, row) = self.changeable_schemas(&request.boundary, deadline).await?;
+            // Also if it is strict already: appends went on between the first check and the change.
+            if mode == SchemaMode::Strict {
+                if row.mode() == mode && progress.previous_mode.is_none() {
+                    progress = v1::SchemaModeProgress { until_position: None, previous_mode: Some(row.mode) };
+                }
+                let until = &mut progress.until_position;
+                let checked =
+                    self.check_stored(&boundary, &row, (&Subject::Mode, may_read), until, deadline).await;
+                // A client that hands no progress back would forget the previous mode.
+                let gives_up =
+                    checked.as_ref().map_or(true, |complete| !complete && request.progress.is_none());
+                if let Some(previous) =
+                    known(progress.previous_mode).filter(|previous| gives_up && *previous != row.mode())
+                {
+                    self.change_schemas(&mut boundary, SchemaChange::Mode(previous), self.deadline(None))
+                        .await?;
+                }
+                if !checked? {
+                    return Ok(v1::SetSchemaModeResponse { complete: false, progress: Some(progress) });
+                }
+            }
+            if row.mode() != mode {
+                if !self.change_schemas(&mut boundary, SchemaChange::Mode(mode), deadline).await? {
+                    continue;
+                } else if mode == SchemaMode::Strict {
+                    progress = v1::SchemaModeProgress { until_position: None, previous_mode: Some(row.mode) };
+                    continue;
+                }
+            }
+            return Ok(v1::SetSchemaModeResponse { complete: true, progress: None });
+        }
+    }
+
+    /// Refuses stored types and names that are in no schema of `row`. False: they are still being counted.
+    pub(super) async fn check_stored(
+        &self,
+        boundary: &Boundary,
+        row: &SchemasRow,
+        (subject, may_read): (&Subject, bool),
+        until: &mut Option<v1::Position>,
         deadline: Instant,
     ) -> Result<bool, ApiError> {
-        let (own, schemas) = (Arc::clone(schemas), Arc::clone(schemas));
-        if self.with_census(name, deadline, move |census| check(&own, census)).await?.transpose()?.is_none() {
-            return Ok(false);
-        }
-        let (scheduled, mut from) = (Arc::new(Mutex::new(Census::default())), None);
-        while Instant::now() < deadline {
-            let census = Arc::clone(&scheduled);
-            let step = self.reads.read(name, ReadLevel::Local, deadline, move |snapshot, boundary| {
-                census.lock().add_scheduled(snapshot, boundary, from, STEP_ROWS)
-            });
-            from = step.await?.0;
-            if from.is_none() {
-                return self
-                    .environment
-                    .blocking(move || check(&schemas, &scheduled.lock()))
-                    .await
-                    .map(|()| true);
-            }
-        }
-        Err(ApiError::DeadlineExceeded)
+        let (row, subject) = (row.clone(), subject.clone());
+        let schemas =
+            self.validator.in_turn(boundary.hash(), deadline, move |_| compile(&row, false)).await?;
+        let check = move |census: &Census| check(&schemas, census, &subject, may_read);
+        Ok(self.with_census(&boundary.definition.name, until, deadline, check).await?.transpose()?.is_some())
     }
 }
 
-fn check(schemas: &Schemas, census: &Census) -> Result<(), ApiError> {
-    if census.unlisted > 0 {
-        return Err(ApiError::invalid(
-            "mode",
-            format!("a boundary with more than {TYPES_MAX} types cannot be strict"),
-        ));
-    }
-    let unknown = schemas.unknown_in(census).into_iter().map(|(event_type, name)| match name {
-        Some(name) => format!("{} of {event_type}", name_text(name)),
-        None => format!("the type {event_type}"),
-    });
-    if unknown.len() == 0 {
-        return Ok(());
-    }
+fn check(schemas: &Schemas, census: &Census, subject: &Subject, may_read: bool) -> Result<(), ApiError> {
+    let mut unknown = schemas.unknown_in(census);
+    let (field, has) = match subject {
+        Subject::Mode if census.unlisted > 0 => {
+            return Err(ApiError::invalid(
+                "mode",
+                format!("a boundary with more than {TYPES_MAX} types cannot be strict"),
+            ));
+        }
+        Subject::Mode => ("mode", "no schema has"),
+        Subject::Withdrawal(own) => {
+            unknown.retain(|(event_type, name)| event_type == own || name.is_none());
+            ("withdraw", "no other schema has")
+        }
+    };
+    let names = match unknown.len() {
+        0 => return Ok(()),
+        count if !may_read => {
+            format!("{} of theirs, which a caller with READ is told", counted(count as u64, "name"))
+        }
+        _ => wording::listed(unknown.into_iter().map(|(event_type, name)| {
+            name.map_or_else(|| format!("the type {event_type}"), |name| field_of(name, event_type))
+        })),
+    };
     let why = format!(
-        "strict would refuse conditions about stored events, because no schema has {}. Declare schemas with these names; \
-         `tidemark type infer` writes them, and retired ones count too",
-        wording::listed(unknown)
+        "strict would refuse conditions about stored events, because {has} {names}. Declare schemas with these names; \
+         `tidemark type infer` writes them, and retired ones count too"
     );
-    Err(ApiError::invalid("mode", why))
+    Err(ApiError::invalid(field, why))
 }

@@ -1,6 +1,6 @@
 //! Declares, retires and lists schemas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 use tidemark_proto::{ApiError, v1};
@@ -8,12 +8,13 @@ use tidemark_state_machine::{
     Boundary,
     catalog::{
         ADMIN_BOUNDARY,
-        schemas::{self, Excess, SchemaChange, SchemaEvent, SchemaRow, SchemasRow},
+        schemas::{self, Excess, SchemaChange, SchemaEvent, SchemaMode, SchemaRow, SchemasRow},
     },
-    command::FEATURE_LEVEL_SCHEMAS,
+    command::{FEATURE_LEVEL_RENAMES, FEATURE_LEVEL_SCHEMAS},
 };
 use tokio::time::Instant;
 
+use super::mode::Subject;
 use crate::{
     access::author,
     api::{Api, validate},
@@ -26,20 +27,32 @@ fn too_large((limit, maximum, actual): Excess) -> ApiError {
     ApiError::too_large(limit, maximum as u64, actual as u64)
 }
 
+fn places_in(row: &SchemasRow) -> BTreeMap<(&String, &String), usize> {
+    let places = row.schemas.iter().zip(0..).filter(|(known, _)| !known.withdrawn);
+    places.map(|(known, at)| ((&known.event_type, &known.schema), at)).collect()
+}
+
 /// `row` with `declared`, and the place of each of them in it.
 pub(super) fn with_declared(
     row: SchemasRow,
     declared: &[v1::EventTypeSchema],
+    is_legacy: bool,
 ) -> Result<(SchemasRow, Vec<usize>), ApiError> {
+    let known = places_in(&row);
     let canonical = declared.iter().map(|v1::EventTypeSchema { event_type, schema, .. }| {
-        let schema =
-            tidemark_schema::canonical(schema).map_err(|why| wording::invalid_schema(event_type, &why))?;
-        Ok((event_type.clone(), schema))
+        let schema = tidemark_schema::canonical(schema).and_then(|schema| {
+            // An application may lack the permission to declare what it has declared before in a new form.
+            if is_legacy || known.contains_key(&(event_type, &schema)) {
+                Ok(schema)
+            } else {
+                tidemark_schema::declared_form(&schema)
+            }
+        });
+        Ok((event_type.clone(), schema.map_err(|why| wording::invalid_schema(event_type, &why))?))
     });
     let canonical = canonical.collect::<Result<Vec<_>, ApiError>>()?;
     let row = SchemaChange::Declared(canonical.clone()).applied_to(row).map_err(too_large)?;
-    let places =
-        BTreeMap::from_iter(row.schemas.iter().map(|known| (&known.event_type, &known.schema)).zip(0..));
+    let places = places_in(&row);
     let places = canonical.iter().map(|(event_type, schema)| places[&(event_type, schema)]).collect();
     Ok((row, places))
 }
@@ -59,12 +72,28 @@ impl Api {
         'again: loop {
             let (mut boundary, before) = self.changeable_schemas(&request.boundary, deadline).await?;
             let (known, declared) = (before.schemas.len(), request.schemas.clone());
+            let (name, is_legacy) = (request.boundary.clone(), self.has_legacy_schemas(deadline).await);
             let checked = self.validator.in_turn(boundary.hash(), deadline, move |_| {
-                let (row, places) = with_declared(before, &declared)?;
-                (row.schemas.len() > known).then(|| compile(&row)).transpose()?;
-                Ok((row, places))
+                let (row, places) = with_declared(before, &declared, is_legacy)?;
+                (row.schemas.len() > known).then(|| compile(&row, is_legacy)).transpose()?;
+                let mut warnings = Vec::new();
+                for at in BTreeSet::from_iter(&places) {
+                    let SchemaRow { event_type, number, schema, retired, .. } = &row.schemas[*at];
+                    let mut own = tidemark_schema::warnings(schema, *at >= known, is_legacy);
+                    own.extend(
+                        retired
+                            .then(|| "is retired; `tidemark type retire --undo` accepts it again".to_owned()),
+                    );
+                    warnings.extend(
+                        own.iter().map(|what| format!("schema {number} of {event_type} in {name} {what}")),
+                    );
+                }
+                Ok((row, places, warnings))
             });
-            let (row, places) = checked.await?;
+            let (row, places, mut warnings) = checked.await?;
+            if row.schemas[known..].iter().any(|new| tidemark_schema::may_rename(&new.schema)) {
+                warnings.splice(..0, self.prepare_renames(&request, &row, deadline).await?);
+            }
             let mut new = if request.dry_run { &[] } else { &row.schemas[known..] };
             while !new.is_empty() {
                 // Escaping can double a schema, and readers of the catalog expect no event above the limit.
@@ -82,15 +111,12 @@ impl Api {
                 let SchemaRow { ref event_type, number, retired, .. } = row.schemas[at];
                 v1::DeclaredSchema { event_type: event_type.clone(), number, is_new: at >= known, retired }
             }));
-            let warnings = schemas.iter().filter(|schema| schema.retired).map(|v1::DeclaredSchema { event_type, number, .. }| {
-                let boundary = &request.boundary;
-                format!("schema {number} of {event_type} in {boundary} is retired; `tidemark type retire --undo` accepts it again")
-            });
-            return Ok(v1::DeclareSchemasResponse { warnings: warnings.collect(), schemas, mode: row.mode });
+            let (warnings, _) = self.full_page(0).take_by(warnings, String::len);
+            return Ok(v1::DeclareSchemasResponse { warnings, schemas, mode: row.mode });
         }
     }
 
-    /// Stops accepting a schema, or accepts it again.
+    /// Stops accepting a schema, withdraws it, or accepts it again.
     ///
     /// # Errors
     ///
@@ -100,9 +126,23 @@ impl Api {
         request: v1::RetireSchemaRequest,
         deadline: Instant,
     ) -> Result<v1::RetireSchemaResponse, ApiError> {
-        let v1::RetireSchemaRequest { boundary: name, event_type, number, undo } = request;
-        let change =
-            if undo { SchemaChange::Reinstated } else { SchemaChange::Retired }(event_type.clone(), number);
+        self.retire(true, request, deadline).await
+    }
+
+    /// Only a caller who `may_read` learns the names of stored events.
+    pub(in crate::api) async fn retire(
+        &self,
+        may_read: bool,
+        request: v1::RetireSchemaRequest,
+        deadline: Instant,
+    ) -> Result<v1::RetireSchemaResponse, ApiError> {
+        let v1::RetireSchemaRequest { boundary: name, event_type, number, undo, withdraw } = request;
+        let change = match (undo, withdraw) {
+            (false, false) => SchemaChange::Retired,
+            (true, false) => SchemaChange::Reinstated,
+            (false, true) => SchemaChange::Withdrawn,
+            (true, true) => return Err(ApiError::invalid("withdraw", "cannot be combined with undo")),
+        }(event_type.clone(), number);
         let is_of_type = |schema: &&SchemaRow| schema.event_type == event_type;
         loop {
             let (mut boundary, row) = self.changeable_schemas(&name, deadline).await?;
@@ -117,12 +157,31 @@ impl Api {
                     ),
                 });
             };
-            let is_done = found.retired != undo;
+            if undo && found.withdrawn {
+                return Err(ApiError::invalid(
+                    "number",
+                    format!("schema {number} of {event_type} is withdrawn; declare it again"),
+                ));
+            }
+            let (is_done, withdrawn) = if withdraw {
+                (found.withdrawn, found.schema.clone())
+            } else {
+                (found.retired != undo, String::new())
+            };
             let row = change.applied_to(row).map_err(too_large)?;
+            if withdraw && !is_done {
+                self.router.await_level(FEATURE_LEVEL_RENAMES, deadline).await?;
+                let (subject, mut until) = (Subject::Withdrawal(event_type.clone()), None);
+                while row.mode() == SchemaMode::Strict
+                    && !self.check_stored(&boundary, &row, (&subject, may_read), &mut until, deadline).await?
+                {
+                }
+            }
             if is_done || self.change_schemas(&mut boundary, change.clone(), deadline).await? {
                 let accepted = row.schemas.iter().filter(is_of_type).filter(|schema| !schema.retired);
                 return Ok(v1::RetireSchemaResponse {
                     accepted: accepted.map(|schema| schema.number).collect(),
+                    withdrawn,
                 });
             }
         }
@@ -141,13 +200,12 @@ impl Api {
         validate::boundary_of(&request.boundary, &self.limits)?;
         let (_, row) =
             self.schemas(&request.boundary, validate::level(request.consistency.as_ref())?, deadline).await?;
-        let wanted =
-            row.schemas.into_iter().filter(|schema| ["", &schema.event_type].contains(&&*request.event_type));
-        let wanted = wanted.map(|SchemaRow { event_type, number, schema, retired }| v1::EventTypeSchema {
-            event_type,
-            schema,
-            number,
-            retired,
+        let wanted = row
+            .schemas
+            .into_iter()
+            .filter(|schema| !schema.withdrawn && ["", &schema.event_type].contains(&&*request.event_type));
+        let wanted = wanted.map(|SchemaRow { event_type, number, schema, retired, .. }| {
+            v1::EventTypeSchema { event_type, schema, number, retired }
         });
         let (schemas, next_index) = self.full_page(request.count).take_from(request.from_index, wanted);
         Ok(v1::ListSchemasResponse { schemas, next_index, mode: row.mode })
@@ -163,6 +221,11 @@ impl Api {
             Ok((boundary.clone(), schemas::read(snapshot, boundary.hash())?))
         });
         Ok(found.await?.0)
+    }
+
+    /// Whether some member would not understand what feature level 24 adds to schemas.
+    pub(super) async fn has_legacy_schemas(&self, deadline: Instant) -> bool {
+        !self.router.has_level(FEATURE_LEVEL_RENAMES, deadline).await
     }
 
     pub(super) async fn changeable_schemas(

@@ -12,9 +12,10 @@ pub(super) use consume::first;
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
-    CreateGroupOutcome, DeleteGroupOutcome, Group, GroupLife, ParkedOutcome,
+    CreateGroupOutcome, DeleteGroupOutcome, Group, GroupDefinition, GroupLife, ParkedOutcome,
     boundary::Retention,
     command::{CreateGroup, DeleteGroup, ParkedRange},
+    consumer_group::definition::Ordering,
     read::{self, PreparedQuery},
     retention::{self, Release},
 };
@@ -112,8 +113,14 @@ impl Api {
             },
         );
         let Some(start) = found.await?.0? else { return Ok((after, None)) };
-        self.refuse_slip(&wanted.boundary, "definition.query", wanted.definition.query.as_ref(), deadline)
-            .await?;
+        let GroupDefinition { query, ordering, .. } = wanted.definition.clone();
+        let checked = self.refuse_slip(&wanted.boundary, deadline, move |rules| {
+            query.as_ref().and_then(|query| Some(("definition.query", rules.slip_of(query)?))).or_else(|| {
+                let Ordering::ByKey(key) = &ordering else { return None };
+                Some(("definition.ordered_by", rules.slip_of_field(key, false, query.as_ref())?))
+            })
+        });
+        checked.await?;
         let Some(start) = start else { return Ok((after, None)) };
         let release = Release::NewGroup { query: wanted.definition.query.clone(), start };
         Ok((Some(start), self.announce(&wanted.boundary, release, is_confirmed, deadline).await?))

@@ -104,7 +104,8 @@ impl Api {
         is_confirmed: bool,
         deadline: Instant,
     ) -> Result<(Group, Counted, Counted), ApiError> {
-        self.refuse_slip(boundary, "query", query.as_ref(), deadline).await?;
+        let checked = query.clone();
+        self.refuse_slip(boundary, deadline, move |rules| Some(("query", rules.slip_of(&checked?)?))).await?;
         let (budgets, what) = (self.reads.read_budgets(), format!("the group {name} of {boundary}"));
         let plan = move |snapshot: &dyn Snapshot,
                          known: &Boundary,
@@ -113,8 +114,8 @@ impl Api {
             let dropped = backlog.count_dropped(snapshot, known, query.as_ref(), &mut budgets())?;
             if !is_confirmed && (dropped.events > 0 || !dropped.is_exact) {
                 let why = format!(
-                    "the new query would drop {} from the backlog of {what}. Nothing was changed: keep the former query as an \
-                     alternative, let a consumer settle them, or confirm the loss",
+                    "the new query would drop {} from the backlog of {what}, which includes scheduled events. Nothing was \
+                     changed: keep the former query as an alternative, let a consumer settle them, or confirm the loss",
                     at_least(dropped.events, dropped.is_exact)
                 );
                 return Ok(Err(ApiError::invalid("confirm", why)));

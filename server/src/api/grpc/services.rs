@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{Services, boxed_methods, number_in};
 use crate::access::{Admitted, Guarded};
+use crate::api::visible::may_read;
 
 /// Largest `payload` of a ping, in bytes.
 const PING_BYTES_MAX: usize = 64 * 1024;
@@ -140,7 +141,8 @@ service! {
         create_index(CreateIndexRequest) -> CreateIndexResponse = api.create_index(request, deadline);
         drop_index(DropIndexRequest) -> DropIndexResponse = api.drop_index(request, deadline);
         get_index(GetIndexRequest) -> GetIndexResponse = api.get_index(request, deadline);
-        list_indexes(ListIndexesRequest) -> ListIndexesResponse = api.list_indexes(request, deadline);
+        list_indexes(ListIndexesRequest) -> ListIndexesResponse =
+            api.indexes_page(may_read(&pass, &request.boundary), request, deadline);
     }
 }
 
@@ -148,8 +150,10 @@ service! {
     EventTypes [api, request, pass, deadline] {
         list_event_types(ListEventTypesRequest) -> ListEventTypesResponse = api.list_event_types(request, deadline);
         declare_schemas(DeclareSchemasRequest) -> DeclareSchemasResponse = api.declare_schemas(request, deadline);
-        retire_schema(RetireSchemaRequest) -> RetireSchemaResponse = api.retire_schema(request, deadline);
-        set_schema_mode(SetSchemaModeRequest) -> SetSchemaModeResponse = api.set_schema_mode(request, deadline);
+        retire_schema(RetireSchemaRequest) -> RetireSchemaResponse =
+            api.retire(may_read(&pass, &request.boundary), request, deadline);
+        set_schema_mode(SetSchemaModeRequest) -> SetSchemaModeResponse =
+            api.set_mode(may_read(&pass, &request.boundary), request, deadline);
         list_schemas(ListSchemasRequest) -> ListSchemasResponse = api.list_schemas(request, deadline);
         validate_events(ValidateEventsRequest) -> ValidateEventsResponse = api.validate_events(request, deadline);
         check_query(CheckQueryRequest) -> CheckQueryResponse = api.check_query(request, deadline);

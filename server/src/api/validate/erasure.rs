@@ -34,6 +34,7 @@ pub(crate) fn erasure(request: &v1::EraseRequest, limits: &Limits) -> Result<Req
             "is empty: name what is removed, or in all_except what stays",
         ));
     }
+    super::event_schemas(&request.schemas, limits)?;
     let release = fields("release", &request.release, &query)?.into_iter().map(|field| field.name).collect();
     Path::Request("reference").label(&request.reference, limits)?;
     hides_values("reference", &request.reference, &query)?;

@@ -88,10 +88,7 @@ impl Dispatcher {
             life: self.group.life.clone(),
             incarnation: self.incarnation,
             asked: self.asked.clone(),
-            ordered_by: match &self.group.definition.ordering {
-                Ordering::Unordered => None,
-                Ordering::ByKey(field) => Some(field.clone()),
-            },
+            ordered_by: self.order.clone(),
             after: searches.then(|| refill_after.unwrap_or(self.tracker.cursor())),
             wanted,
             with_retries,

@@ -100,10 +100,14 @@ impl History {
         Self { run, groups: BTreeMap::new(), subscriber: None }
     }
 
-    fn visible(&self) -> BTreeMap<Position, Event> {
-        let now_ms = self.run.time_ms;
+    fn stored_events(&self) -> impl Iterator<Item = Event> {
         let rows = self.run.rows(tables::EVENTS).into_iter();
         rows.map(|(key, value)| Event::decode(tables::parse_event_key(&key).unwrap(), value).unwrap())
+    }
+
+    fn visible(&self) -> BTreeMap<Position, Event> {
+        let now_ms = self.run.time_ms;
+        self.stored_events()
             .filter(|event| event.stored.happened_at_ms <= now_ms)
             .filter(|event| event.stored.expires_at_ms.is_none_or(|expires_at_ms| expires_at_ms > now_ms))
             .map(|event| (event.position(), event))
@@ -195,8 +199,16 @@ impl History {
             &mut Unlimited,
         )
         .unwrap();
-        let needed = needed(self);
+        let (needed, visible, had_groups) = (needed(self), self.visible(), !self.groups.is_empty());
         apply(self);
+        let is_queue = boundary.definition.retention == Retention::UntilSettled && !self.groups.is_empty();
+        if is_queue && !(had_groups && matches!(release, Release::NewGroup { .. })) {
+            let is_wanted = |at| {
+                self.groups.values().any(|group| group.parked.contains(at) || self.open(group).contains(at))
+            };
+            let unwanted = needed.iter().filter(|at| visible.contains_key(at) && !is_wanted(at)).count();
+            assert_eq!(preview.undelivered - preview.scheduled, unwanted as u64, "{release:?}");
+        }
         let removed = self.converge();
         let lost = needed.iter().filter(|position| removed.contains(position)).count() as u64;
         assert!(
@@ -207,7 +219,7 @@ impl History {
         // Otherwise a preview includes events whose removal is only put off.
         let is_parked = self.groups.values().any(|group| !group.parked.is_empty());
         if !boundary.definition.policy.paused && !is_parked && self.subscriber.is_none() {
-            assert_eq!((removed.len() as u64, lost), (preview.events, preview.undelivered));
+            assert_eq!(removed.len() as u64 - lost, preview.events - preview.undelivered);
         }
     }
 
@@ -266,7 +278,10 @@ impl History {
             self.open(&Group { of: group.of, ..Group::default() }),
             self.open(&Group { of, ..Group::default() }),
         );
-        let dropped = open.iter().filter(|position| !after.contains(position)).count();
+        let scheduled = self.stored_events().filter(|event| event.stored.happened_at_ms > self.run.time_ms);
+        let has = |of: Option<usize>, event: &Event| of.is_none_or(|of| event.stored.event_type == TYPES[of]);
+        let dropped = open.iter().filter(|position| !after.contains(position)).count()
+            + scheduled.filter(|event| has(group.of, event) && !has(of, event)).count();
         let is_passed = |position: &&Position| **position <= floor || group.settled.contains(position);
         let passed = after.iter().filter(|position| !before.contains(position)).filter(is_passed).count();
         assert_eq!(

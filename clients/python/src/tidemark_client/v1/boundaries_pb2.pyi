@@ -271,20 +271,22 @@ class ChangeBoundaryResponse(_message.Message):
     def __init__(self, boundary: _Optional[_Union[Boundary, _Mapping]] = ..., preview: _Optional[_Union[RetentionPreview, _Mapping]] = ..., wanted: _Optional[_Union[Retention, _Mapping]] = ..., removes: _Optional[_Union[RetentionPreview, _Mapping]] = ...) -> None: ...
 
 class RetentionPreview(_message.Message):
-    __slots__ = ("events", "bytes", "is_exact", "undelivered", "has_conditions", "clock_ms")
+    __slots__ = ("events", "bytes", "is_exact", "undelivered", "has_conditions", "clock_ms", "scheduled")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     IS_EXACT_FIELD_NUMBER: _ClassVar[int]
     UNDELIVERED_FIELD_NUMBER: _ClassVar[int]
     HAS_CONDITIONS_FIELD_NUMBER: _ClassVar[int]
     CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULED_FIELD_NUMBER: _ClassVar[int]
     events: int
     bytes: int
     is_exact: bool
     undelivered: int
     has_conditions: bool
     clock_ms: int
-    def __init__(self, events: _Optional[int] = ..., bytes: _Optional[int] = ..., is_exact: bool = ..., undelivered: _Optional[int] = ..., has_conditions: bool = ..., clock_ms: _Optional[int] = ...) -> None: ...
+    scheduled: int
+    def __init__(self, events: _Optional[int] = ..., bytes: _Optional[int] = ..., is_exact: bool = ..., undelivered: _Optional[int] = ..., has_conditions: bool = ..., clock_ms: _Optional[int] = ..., scheduled: _Optional[int] = ...) -> None: ...
 
 class ListHoldsRequest(_message.Message):
     __slots__ = ("boundary", "consistency")

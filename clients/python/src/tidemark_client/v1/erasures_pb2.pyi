@@ -1,6 +1,7 @@
 import datetime
 
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
+from tidemark_client.v1 import event_types_pb2 as _event_types_pb2
 from tidemark_client.v1 import types_pb2 as _types_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
@@ -29,7 +30,7 @@ ERASURE_STATE_SCRUBBING: ErasureState
 ERASURE_STATE_SCRUBBED: ErasureState
 
 class EraseRequest(_message.Message):
-    __slots__ = ("boundary", "query", "fields", "all_except", "release", "reference", "id", "confirm", "release_all")
+    __slots__ = ("boundary", "query", "fields", "all_except", "release", "reference", "id", "confirm", "release_all", "schemas")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
@@ -39,6 +40,7 @@ class EraseRequest(_message.Message):
     ID_FIELD_NUMBER: _ClassVar[int]
     CONFIRM_FIELD_NUMBER: _ClassVar[int]
     RELEASE_ALL_FIELD_NUMBER: _ClassVar[int]
+    SCHEMAS_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     query: _types_pb2.Query
     fields: _containers.RepeatedScalarFieldContainer[str]
@@ -48,7 +50,8 @@ class EraseRequest(_message.Message):
     id: str
     confirm: bool
     release_all: bool
-    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., id: _Optional[str] = ..., confirm: bool = ..., release_all: bool = ...) -> None: ...
+    schemas: _containers.RepeatedCompositeFieldContainer[_event_types_pb2.EventTypeSchema]
+    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., id: _Optional[str] = ..., confirm: bool = ..., release_all: bool = ..., schemas: _Optional[_Iterable[_Union[_event_types_pb2.EventTypeSchema, _Mapping]]] = ...) -> None: ...
 
 class EraseResponse(_message.Message):
     __slots__ = ("erasure", "report")
@@ -93,18 +96,22 @@ class Erasure(_message.Message):
     def __init__(self, id: _Optional[str] = ..., boundary: _Optional[str] = ..., reference: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[ErasureState, str]] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., finished_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., events: _Optional[int] = ..., contexts: _Optional[int] = ..., dropped_events: _Optional[int] = ..., parked_reasons: _Optional[int] = ..., archived: bool = ..., archived_until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class ErasureReport(_message.Message):
-    __slots__ = ("matches", "removed", "kept", "spared", "changed")
+    __slots__ = ("matches", "removed", "kept", "spared", "changed", "other_names", "required")
     MATCHES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
     SPARED_FIELD_NUMBER: _ClassVar[int]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
+    OTHER_NAMES_FIELD_NUMBER: _ClassVar[int]
+    REQUIRED_FIELD_NUMBER: _ClassVar[int]
     matches: int
     removed: _containers.RepeatedCompositeFieldContainer[RemovedField]
     kept: _containers.RepeatedScalarFieldContainer[str]
     spared: int
     changed: ErasureCounts
-    def __init__(self, matches: _Optional[int] = ..., removed: _Optional[_Iterable[_Union[RemovedField, _Mapping]]] = ..., kept: _Optional[_Iterable[str]] = ..., spared: _Optional[int] = ..., changed: _Optional[_Union[ErasureCounts, _Mapping]] = ...) -> None: ...
+    other_names: _containers.RepeatedScalarFieldContainer[str]
+    required: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, matches: _Optional[int] = ..., removed: _Optional[_Iterable[_Union[RemovedField, _Mapping]]] = ..., kept: _Optional[_Iterable[str]] = ..., spared: _Optional[int] = ..., changed: _Optional[_Union[ErasureCounts, _Mapping]] = ..., other_names: _Optional[_Iterable[str]] = ..., required: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ErasureCounts(_message.Message):
     __slots__ = ("events", "contexts", "dropped_events", "parked_reasons")

@@ -27,7 +27,7 @@ from tidemark_client.v1 import event_store_pb2 as tidemark_dot_v1_dot_event__sto
 from tidemark_client.v1 import types_pb2 as tidemark_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtidemark/v1/event_types.proto\x12\x0btidemark.v1\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\x8e\x01\n\x15ListEventTypesRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x12\n\nfrom_token\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x04 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\x12\r\n\x05\x66resh\x18\x05 \x01(\x08\"\xb9\x02\n\x16ListEventTypesResponse\x12,\n\x05types\x18\x01 \x03(\x0b\x32\x1d.tidemark.v1.EventTypeSummary\x12\x12\n\nnext_token\x18\x02 \x01(\t\x12\x10\n\x08\x63omplete\x18\x03 \x01(\x08\x12,\n\rcounted_after\x18\x04 \x01(\x0b\x32\x15.tidemark.v1.Position\x12)\n\ncounted_to\x18\x05 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x16\n\x0e\x65vents_counted\x18\x06 \x01(\x04\x12\x15\n\revents_stored\x18\x07 \x01(\x04\x12\x17\n\x0f\x65vents_unlisted\x18\x08 \x01(\x04\x12*\n\nread_state\x18\t \x01(\x0b\x32\x16.tidemark.v1.ReadState\"\xd1\x01\n\x10\x45ventTypeSummary\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12-\n\x0e\x66irst_position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12,\n\rlast_position\x18\x04 \x01(\x0b\x32\x15.tidemark.v1.Position\x12)\n\x06\x66ields\x18\x05 \x03(\x0b\x32\x19.tidemark.v1.FieldSummary\x12\x17\n\x0fhas_more_fields\x18\x06 \x01(\x08\"\x83\x01\n\x0c\x46ieldSummary\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x0f\n\x07strings\x18\x03 \x01(\x04\x12\x0f\n\x07numbers\x18\x04 \x01(\x04\x12\x10\n\x08\x62ooleans\x18\x05 \x01(\x04\x12\r\n\x05nulls\x18\x06 \x01(\x04\x12\x12\n\nattributes\x18\x07 \x01(\x04\"V\n\x0f\x45ventTypeSchema\x12\x12\n\nevent_type\x18\x01 \x01(\t\x12\x0e\n\x06schema\x18\x02 \x01(\t\x12\x0e\n\x06number\x18\x03 \x01(\r\x12\x0f\n\x07retired\x18\x04 \x01(\x08\"i\n\x15\x44\x65\x63lareSchemasRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12-\n\x07schemas\x18\x02 \x03(\x0b\x32\x1c.tidemark.v1.EventTypeSchema\x12\x0f\n\x07\x64ry_run\x18\x03 \x01(\x08\"\x7f\n\x16\x44\x65\x63lareSchemasResponse\x12,\n\x07schemas\x18\x01 \x03(\x0b\x32\x1b.tidemark.v1.DeclaredSchema\x12%\n\x04mode\x18\x02 \x01(\x0e\x32\x17.tidemark.v1.SchemaMode\x12\x10\n\x08warnings\x18\x03 \x03(\t\"U\n\x0e\x44\x65\x63laredSchema\x12\x12\n\nevent_type\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\r\x12\x0e\n\x06is_new\x18\x03 \x01(\x08\x12\x0f\n\x07retired\x18\x04 \x01(\x08\"Y\n\x13RetireSchemaRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x12\n\nevent_type\x18\x02 \x01(\t\x12\x0e\n\x06number\x18\x03 \x01(\r\x12\x0c\n\x04undo\x18\x04 \x01(\x08\"(\n\x14RetireSchemaResponse\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x01 \x03(\r\"]\n\x14SetSchemaModeRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12*\n\x04mode\x18\x02 \x01(\x0e\x32\x17.tidemark.v1.SchemaModeH\x00\x88\x01\x01\x42\x07\n\x05_mode\")\n\x15SetSchemaModeResponse\x12\x10\n\x08\x63omplete\x18\x01 \x01(\x08\"\x90\x01\n\x12ListSchemasRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x12\n\nevent_type\x18\x02 \x01(\t\x12\x12\n\nfrom_index\x18\x03 \x01(\r\x12\r\n\x05\x63ount\x18\x04 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\"\x7f\n\x13ListSchemasResponse\x12-\n\x07schemas\x18\x01 \x03(\x0b\x32\x1c.tidemark.v1.EventTypeSchema\x12\x12\n\nnext_index\x18\x02 \x01(\r\x12%\n\x04mode\x18\x03 \x01(\x0e\x32\x17.tidemark.v1.SchemaMode\"\x82\x01\n\x15ValidateEventsRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12(\n\x06\x65vents\x18\x02 \x03(\x0b\x32\x18.tidemark.v1.EventToSave\x12-\n\x0b\x63onsistency\x18\x03 \x03(\x0b\x32\x18.tidemark.v1.Observation\"D\n\x16ValidateEventsResponse\x12*\n\x07refused\x18\x01 \x03(\x0b\x32\x19.tidemark.v1.RefusedEvent\"*\n\x0cRefusedEvent\x12\r\n\x05index\x18\x01 \x01(\r\x12\x0b\n\x03why\x18\x02 \x01(\t\"w\n\x11\x43heckQueryRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12!\n\x05query\x18\x02 \x01(\x0b\x32\x12.tidemark.v1.Query\x12-\n\x07schemas\x18\x03 \x03(\x0b\x32\x1c.tidemark.v1.EventTypeSchema\"S\n\x12\x43heckQueryResponse\x12\x10\n\x08\x63omplete\x18\x01 \x01(\x08\x12+\n\x08\x66indings\x18\x02 \x03(\x0b\x32\x19.tidemark.v1.QueryFinding\"e\n\x0cQueryFinding\x12\x12\n\nevent_type\x18\x01 \x01(\t\x12\r\n\x05\x66ield\x18\x02 \x01(\t\x12\x11\n\tjson_type\x18\x03 \x01(\t\x12\x0e\n\x06\x65vents\x18\x04 \x01(\x04\x12\x0f\n\x07message\x18\x05 \x01(\t2\xeb\x04\n\nEventTypes\x12Y\n\x0eListEventTypes\x12\".tidemark.v1.ListEventTypesRequest\x1a#.tidemark.v1.ListEventTypesResponse\x12Y\n\x0e\x44\x65\x63lareSchemas\x12\".tidemark.v1.DeclareSchemasRequest\x1a#.tidemark.v1.DeclareSchemasResponse\x12S\n\x0cRetireSchema\x12 .tidemark.v1.RetireSchemaRequest\x1a!.tidemark.v1.RetireSchemaResponse\x12V\n\rSetSchemaMode\x12!.tidemark.v1.SetSchemaModeRequest\x1a\".tidemark.v1.SetSchemaModeResponse\x12P\n\x0bListSchemas\x12\x1f.tidemark.v1.ListSchemasRequest\x1a .tidemark.v1.ListSchemasResponse\x12Y\n\x0eValidateEvents\x12\".tidemark.v1.ValidateEventsRequest\x1a#.tidemark.v1.ValidateEventsResponse\x12M\n\nCheckQuery\x12\x1e.tidemark.v1.CheckQueryRequest\x1a\x1f.tidemark.v1.CheckQueryResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtidemark/v1/event_types.proto\x12\x0btidemark.v1\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xa6\x01\n\x15ListEventTypesRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x12\n\nfrom_token\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x04 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\x12\r\n\x05\x66resh\x18\x05 \x01(\x08\x12\x16\n\x0ewith_scheduled\x18\x06 \x01(\x08\"\xd5\x02\n\x16ListEventTypesResponse\x12,\n\x05types\x18\x01 \x03(\x0b\x32\x1d.tidemark.v1.EventTypeSummary\x12\x12\n\nnext_token\x18\x02 \x01(\t\x12\x10\n\x08\x63omplete\x18\x03 \x01(\x08\x12,\n\rcounted_after\x18\x04 \x01(\x0b\x32\x15.tidemark.v1.Position\x12)\n\ncounted_to\x18\x05 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x16\n\x0e\x65vents_counted\x18\x06 \x01(\x04\x12\x15\n\revents_stored\x18\x07 \x01(\x04\x12\x17\n\x0f\x65vents_unlisted\x18\x08 \x01(\x04\x12*\n\nread_state\x18\t \x01(\x0b\x32\x16.tidemark.v1.ReadState\x12\x1a\n\x12has_more_scheduled\x18\n \x01(\x08\"\xe4\x01\n\x10\x45ventTypeSummary\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12-\n\x0e\x66irst_position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\x12,\n\rlast_position\x18\x04 \x01(\x0b\x32\x15.tidemark.v1.Position\x12)\n\x06\x66ields\x18\x05 \x03(\x0b\x32\x19.tidemark.v1.FieldSummary\x12\x17\n\x0fhas_more_fields\x18\x06 \x01(\x08\x12\x11\n\tscheduled\x18\x07 \x01(\x04\"\x83\x01\n\x0c\x46ieldSummary\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x0f\n\x07strings\x18\x03 \x01(\x04\x12\x0f\n\x07numbers\x18\x04 \x01(\x04\x12\x10\n\x08\x62ooleans\x18\x05 \x01(\x04\x12\r\n\x05nulls\x18\x06 \x01(\x04\x12\x12\n\nattributes\x18\x07 \x01(\x04\"V\n\x0f\x45ventTypeSchema\x12\x12\n\nevent_type\x18\x01 \x01(\t\x12\x0e\n\x06schema\x18\x02 \x01(\t\x12\x0e\n\x06number\x18\x03 \x01(\r\x12\x0f\n\x07retired\x18\x04 \x01(\x08\"z\n\x15\x44\x65\x63lareSchemasRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12-\n\x07schemas\x18\x02 \x03(\x0b\x32\x1c.tidemark.v1.EventTypeSchema\x12\x0f\n\x07\x64ry_run\x18\x03 \x01(\x08\x12\x0f\n\x07\x63onfirm\x18\x04 \x01(\x08\"\x7f\n\x16\x44\x65\x63lareSchemasResponse\x12,\n\x07schemas\x18\x01 \x03(\x0b\x32\x1b.tidemark.v1.DeclaredSchema\x12%\n\x04mode\x18\x02 \x01(\x0e\x32\x17.tidemark.v1.SchemaMode\x12\x10\n\x08warnings\x18\x03 \x03(\t\"U\n\x0e\x44\x65\x63laredSchema\x12\x12\n\nevent_type\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\r\x12\x0e\n\x06is_new\x18\x03 \x01(\x08\x12\x0f\n\x07retired\x18\x04 \x01(\x08\"k\n\x13RetireSchemaRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x12\n\nevent_type\x18\x02 \x01(\t\x12\x0e\n\x06number\x18\x03 \x01(\r\x12\x0c\n\x04undo\x18\x04 \x01(\x08\x12\x10\n\x08withdraw\x18\x05 \x01(\x08\";\n\x14RetireSchemaResponse\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x01 \x03(\r\x12\x11\n\twithdrawn\x18\x02 \x01(\t\"\x90\x01\n\x14SetSchemaModeRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12*\n\x04mode\x18\x02 \x01(\x0e\x32\x17.tidemark.v1.SchemaModeH\x00\x88\x01\x01\x12\x31\n\x08progress\x18\x03 \x01(\x0b\x32\x1f.tidemark.v1.SchemaModeProgressB\x07\n\x05_mode\"\\\n\x15SetSchemaModeResponse\x12\x10\n\x08\x63omplete\x18\x01 \x01(\x08\x12\x31\n\x08progress\x18\x02 \x01(\x0b\x32\x1f.tidemark.v1.SchemaModeProgress\"\x8a\x01\n\x12SchemaModeProgress\x12-\n\x0euntil_position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x33\n\rprevious_mode\x18\x02 \x01(\x0e\x32\x17.tidemark.v1.SchemaModeH\x00\x88\x01\x01\x42\x10\n\x0e_previous_mode\"\x90\x01\n\x12ListSchemasRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x12\n\nevent_type\x18\x02 \x01(\t\x12\x12\n\nfrom_index\x18\x03 \x01(\r\x12\r\n\x05\x63ount\x18\x04 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\"\x7f\n\x13ListSchemasResponse\x12-\n\x07schemas\x18\x01 \x03(\x0b\x32\x1c.tidemark.v1.EventTypeSchema\x12\x12\n\nnext_index\x18\x02 \x01(\r\x12%\n\x04mode\x18\x03 \x01(\x0e\x32\x17.tidemark.v1.SchemaMode\"\x82\x01\n\x15ValidateEventsRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12(\n\x06\x65vents\x18\x02 \x03(\x0b\x32\x18.tidemark.v1.EventToSave\x12-\n\x0b\x63onsistency\x18\x03 \x03(\x0b\x32\x18.tidemark.v1.Observation\"D\n\x16ValidateEventsResponse\x12*\n\x07refused\x18\x01 \x03(\x0b\x32\x19.tidemark.v1.RefusedEvent\"*\n\x0cRefusedEvent\x12\r\n\x05index\x18\x01 \x01(\r\x12\x0b\n\x03why\x18\x02 \x01(\t\"\xa6\x01\n\x11\x43heckQueryRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12!\n\x05query\x18\x02 \x01(\x0b\x32\x12.tidemark.v1.Query\x12-\n\x07schemas\x18\x03 \x03(\x0b\x32\x1c.tidemark.v1.EventTypeSchema\x12-\n\x0euntil_position\x18\x04 \x01(\x0b\x32\x15.tidemark.v1.Position\"\x82\x01\n\x12\x43heckQueryResponse\x12\x10\n\x08\x63omplete\x18\x01 \x01(\x08\x12+\n\x08\x66indings\x18\x02 \x03(\x0b\x32\x19.tidemark.v1.QueryFinding\x12-\n\x0euntil_position\x18\x03 \x01(\x0b\x32\x15.tidemark.v1.Position\"e\n\x0cQueryFinding\x12\x12\n\nevent_type\x18\x01 \x01(\t\x12\r\n\x05\x66ield\x18\x02 \x01(\t\x12\x11\n\tjson_type\x18\x03 \x01(\t\x12\x0e\n\x06\x65vents\x18\x04 \x01(\x04\x12\x0f\n\x07message\x18\x05 \x01(\t2\xeb\x04\n\nEventTypes\x12Y\n\x0eListEventTypes\x12\".tidemark.v1.ListEventTypesRequest\x1a#.tidemark.v1.ListEventTypesResponse\x12Y\n\x0e\x44\x65\x63lareSchemas\x12\".tidemark.v1.DeclareSchemasRequest\x1a#.tidemark.v1.DeclareSchemasResponse\x12S\n\x0cRetireSchema\x12 .tidemark.v1.RetireSchemaRequest\x1a!.tidemark.v1.RetireSchemaResponse\x12V\n\rSetSchemaMode\x12!.tidemark.v1.SetSchemaModeRequest\x1a\".tidemark.v1.SetSchemaModeResponse\x12P\n\x0bListSchemas\x12\x1f.tidemark.v1.ListSchemasRequest\x1a .tidemark.v1.ListSchemasResponse\x12Y\n\x0eValidateEvents\x12\".tidemark.v1.ValidateEventsRequest\x1a#.tidemark.v1.ValidateEventsResponse\x12M\n\nCheckQuery\x12\x1e.tidemark.v1.CheckQueryRequest\x1a\x1f.tidemark.v1.CheckQueryResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,45 +35,47 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'tidemark_client.v1.event_ty
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_LISTEVENTTYPESREQUEST']._serialized_start=133
-  _globals['_LISTEVENTTYPESREQUEST']._serialized_end=275
-  _globals['_LISTEVENTTYPESRESPONSE']._serialized_start=278
-  _globals['_LISTEVENTTYPESRESPONSE']._serialized_end=591
-  _globals['_EVENTTYPESUMMARY']._serialized_start=594
-  _globals['_EVENTTYPESUMMARY']._serialized_end=803
-  _globals['_FIELDSUMMARY']._serialized_start=806
-  _globals['_FIELDSUMMARY']._serialized_end=937
-  _globals['_EVENTTYPESCHEMA']._serialized_start=939
-  _globals['_EVENTTYPESCHEMA']._serialized_end=1025
-  _globals['_DECLARESCHEMASREQUEST']._serialized_start=1027
-  _globals['_DECLARESCHEMASREQUEST']._serialized_end=1132
-  _globals['_DECLARESCHEMASRESPONSE']._serialized_start=1134
-  _globals['_DECLARESCHEMASRESPONSE']._serialized_end=1261
-  _globals['_DECLAREDSCHEMA']._serialized_start=1263
-  _globals['_DECLAREDSCHEMA']._serialized_end=1348
-  _globals['_RETIRESCHEMAREQUEST']._serialized_start=1350
-  _globals['_RETIRESCHEMAREQUEST']._serialized_end=1439
-  _globals['_RETIRESCHEMARESPONSE']._serialized_start=1441
-  _globals['_RETIRESCHEMARESPONSE']._serialized_end=1481
-  _globals['_SETSCHEMAMODEREQUEST']._serialized_start=1483
-  _globals['_SETSCHEMAMODEREQUEST']._serialized_end=1576
-  _globals['_SETSCHEMAMODERESPONSE']._serialized_start=1578
-  _globals['_SETSCHEMAMODERESPONSE']._serialized_end=1619
-  _globals['_LISTSCHEMASREQUEST']._serialized_start=1622
-  _globals['_LISTSCHEMASREQUEST']._serialized_end=1766
-  _globals['_LISTSCHEMASRESPONSE']._serialized_start=1768
-  _globals['_LISTSCHEMASRESPONSE']._serialized_end=1895
-  _globals['_VALIDATEEVENTSREQUEST']._serialized_start=1898
-  _globals['_VALIDATEEVENTSREQUEST']._serialized_end=2028
-  _globals['_VALIDATEEVENTSRESPONSE']._serialized_start=2030
-  _globals['_VALIDATEEVENTSRESPONSE']._serialized_end=2098
-  _globals['_REFUSEDEVENT']._serialized_start=2100
-  _globals['_REFUSEDEVENT']._serialized_end=2142
-  _globals['_CHECKQUERYREQUEST']._serialized_start=2144
-  _globals['_CHECKQUERYREQUEST']._serialized_end=2263
-  _globals['_CHECKQUERYRESPONSE']._serialized_start=2265
-  _globals['_CHECKQUERYRESPONSE']._serialized_end=2348
-  _globals['_QUERYFINDING']._serialized_start=2350
-  _globals['_QUERYFINDING']._serialized_end=2451
-  _globals['_EVENTTYPES']._serialized_start=2454
-  _globals['_EVENTTYPES']._serialized_end=3073
+  _globals['_LISTEVENTTYPESREQUEST']._serialized_end=299
+  _globals['_LISTEVENTTYPESRESPONSE']._serialized_start=302
+  _globals['_LISTEVENTTYPESRESPONSE']._serialized_end=643
+  _globals['_EVENTTYPESUMMARY']._serialized_start=646
+  _globals['_EVENTTYPESUMMARY']._serialized_end=874
+  _globals['_FIELDSUMMARY']._serialized_start=877
+  _globals['_FIELDSUMMARY']._serialized_end=1008
+  _globals['_EVENTTYPESCHEMA']._serialized_start=1010
+  _globals['_EVENTTYPESCHEMA']._serialized_end=1096
+  _globals['_DECLARESCHEMASREQUEST']._serialized_start=1098
+  _globals['_DECLARESCHEMASREQUEST']._serialized_end=1220
+  _globals['_DECLARESCHEMASRESPONSE']._serialized_start=1222
+  _globals['_DECLARESCHEMASRESPONSE']._serialized_end=1349
+  _globals['_DECLAREDSCHEMA']._serialized_start=1351
+  _globals['_DECLAREDSCHEMA']._serialized_end=1436
+  _globals['_RETIRESCHEMAREQUEST']._serialized_start=1438
+  _globals['_RETIRESCHEMAREQUEST']._serialized_end=1545
+  _globals['_RETIRESCHEMARESPONSE']._serialized_start=1547
+  _globals['_RETIRESCHEMARESPONSE']._serialized_end=1606
+  _globals['_SETSCHEMAMODEREQUEST']._serialized_start=1609
+  _globals['_SETSCHEMAMODEREQUEST']._serialized_end=1753
+  _globals['_SETSCHEMAMODERESPONSE']._serialized_start=1755
+  _globals['_SETSCHEMAMODERESPONSE']._serialized_end=1847
+  _globals['_SCHEMAMODEPROGRESS']._serialized_start=1850
+  _globals['_SCHEMAMODEPROGRESS']._serialized_end=1988
+  _globals['_LISTSCHEMASREQUEST']._serialized_start=1991
+  _globals['_LISTSCHEMASREQUEST']._serialized_end=2135
+  _globals['_LISTSCHEMASRESPONSE']._serialized_start=2137
+  _globals['_LISTSCHEMASRESPONSE']._serialized_end=2264
+  _globals['_VALIDATEEVENTSREQUEST']._serialized_start=2267
+  _globals['_VALIDATEEVENTSREQUEST']._serialized_end=2397
+  _globals['_VALIDATEEVENTSRESPONSE']._serialized_start=2399
+  _globals['_VALIDATEEVENTSRESPONSE']._serialized_end=2467
+  _globals['_REFUSEDEVENT']._serialized_start=2469
+  _globals['_REFUSEDEVENT']._serialized_end=2511
+  _globals['_CHECKQUERYREQUEST']._serialized_start=2514
+  _globals['_CHECKQUERYREQUEST']._serialized_end=2680
+  _globals['_CHECKQUERYRESPONSE']._serialized_start=2683
+  _globals['_CHECKQUERYRESPONSE']._serialized_end=2813
+  _globals['_QUERYFINDING']._serialized_start=2815
+  _globals['_QUERYFINDING']._serialized_end=2916
+  _globals['_EVENTTYPES']._serialized_start=2919
+  _globals['_EVENTTYPES']._serialized_end=3538
 # @@protoc_insertion_point(module_scope)

@@ -10,21 +10,23 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ListEventTypesRequest(_message.Message):
-    __slots__ = ("boundary", "from_token", "count", "consistency", "fresh")
+    __slots__ = ("boundary", "from_token", "count", "consistency", "fresh", "with_scheduled")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     FROM_TOKEN_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     FRESH_FIELD_NUMBER: _ClassVar[int]
+    WITH_SCHEDULED_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     from_token: str
     count: int
     consistency: _types_pb2.ReadConsistency
     fresh: bool
-    def __init__(self, boundary: _Optional[str] = ..., from_token: _Optional[str] = ..., count: _Optional[int] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., fresh: bool = ...) -> None: ...
+    with_scheduled: bool
+    def __init__(self, boundary: _Optional[str] = ..., from_token: _Optional[str] = ..., count: _Optional[int] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., fresh: bool = ..., with_scheduled: bool = ...) -> None: ...
 
 class ListEventTypesResponse(_message.Message):
-    __slots__ = ("types", "next_token", "complete", "counted_after", "counted_to", "events_counted", "events_stored", "events_unlisted", "read_state")
+    __slots__ = ("types", "next_token", "complete", "counted_after", "counted_to", "events_counted", "events_stored", "events_unlisted", "read_state", "has_more_scheduled")
     TYPES_FIELD_NUMBER: _ClassVar[int]
     NEXT_TOKEN_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_FIELD_NUMBER: _ClassVar[int]
@@ -34,6 +36,7 @@ class ListEventTypesResponse(_message.Message):
     EVENTS_STORED_FIELD_NUMBER: _ClassVar[int]
     EVENTS_UNLISTED_FIELD_NUMBER: _ClassVar[int]
     READ_STATE_FIELD_NUMBER: _ClassVar[int]
+    HAS_MORE_SCHEDULED_FIELD_NUMBER: _ClassVar[int]
     types: _containers.RepeatedCompositeFieldContainer[EventTypeSummary]
     next_token: str
     complete: bool
@@ -43,23 +46,26 @@ class ListEventTypesResponse(_message.Message):
     events_stored: int
     events_unlisted: int
     read_state: _event_store_pb2.ReadState
-    def __init__(self, types: _Optional[_Iterable[_Union[EventTypeSummary, _Mapping]]] = ..., next_token: _Optional[str] = ..., complete: bool = ..., counted_after: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., counted_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., events_counted: _Optional[int] = ..., events_stored: _Optional[int] = ..., events_unlisted: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ...) -> None: ...
+    has_more_scheduled: bool
+    def __init__(self, types: _Optional[_Iterable[_Union[EventTypeSummary, _Mapping]]] = ..., next_token: _Optional[str] = ..., complete: bool = ..., counted_after: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., counted_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., events_counted: _Optional[int] = ..., events_stored: _Optional[int] = ..., events_unlisted: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ..., has_more_scheduled: bool = ...) -> None: ...
 
 class EventTypeSummary(_message.Message):
-    __slots__ = ("name", "events", "first_position", "last_position", "fields", "has_more_fields")
+    __slots__ = ("name", "events", "first_position", "last_position", "fields", "has_more_fields", "scheduled")
     NAME_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     FIRST_POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_POSITION_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     HAS_MORE_FIELDS_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULED_FIELD_NUMBER: _ClassVar[int]
     name: str
     events: int
     first_position: _types_pb2.Position
     last_position: _types_pb2.Position
     fields: _containers.RepeatedCompositeFieldContainer[FieldSummary]
     has_more_fields: bool
-    def __init__(self, name: _Optional[str] = ..., events: _Optional[int] = ..., first_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., fields: _Optional[_Iterable[_Union[FieldSummary, _Mapping]]] = ..., has_more_fields: bool = ...) -> None: ...
+    scheduled: int
+    def __init__(self, name: _Optional[str] = ..., events: _Optional[int] = ..., first_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., fields: _Optional[_Iterable[_Union[FieldSummary, _Mapping]]] = ..., has_more_fields: bool = ..., scheduled: _Optional[int] = ...) -> None: ...
 
 class FieldSummary(_message.Message):
     __slots__ = ("name", "events", "strings", "numbers", "booleans", "nulls", "attributes")
@@ -92,14 +98,16 @@ class EventTypeSchema(_message.Message):
     def __init__(self, event_type: _Optional[str] = ..., schema: _Optional[str] = ..., number: _Optional[int] = ..., retired: bool = ...) -> None: ...
 
 class DeclareSchemasRequest(_message.Message):
-    __slots__ = ("boundary", "schemas", "dry_run")
+    __slots__ = ("boundary", "schemas", "dry_run", "confirm")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     SCHEMAS_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     schemas: _containers.RepeatedCompositeFieldContainer[EventTypeSchema]
     dry_run: bool
-    def __init__(self, boundary: _Optional[str] = ..., schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ..., dry_run: bool = ...) -> None: ...
+    confirm: bool
+    def __init__(self, boundary: _Optional[str] = ..., schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ..., dry_run: bool = ..., confirm: bool = ...) -> None: ...
 
 class DeclareSchemasResponse(_message.Message):
     __slots__ = ("schemas", "mode", "warnings")
@@ -124,36 +132,52 @@ class DeclaredSchema(_message.Message):
     def __init__(self, event_type: _Optional[str] = ..., number: _Optional[int] = ..., is_new: bool = ..., retired: bool = ...) -> None: ...
 
 class RetireSchemaRequest(_message.Message):
-    __slots__ = ("boundary", "event_type", "number", "undo")
+    __slots__ = ("boundary", "event_type", "number", "undo", "withdraw")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     UNDO_FIELD_NUMBER: _ClassVar[int]
+    WITHDRAW_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     event_type: str
     number: int
     undo: bool
-    def __init__(self, boundary: _Optional[str] = ..., event_type: _Optional[str] = ..., number: _Optional[int] = ..., undo: bool = ...) -> None: ...
+    withdraw: bool
+    def __init__(self, boundary: _Optional[str] = ..., event_type: _Optional[str] = ..., number: _Optional[int] = ..., undo: bool = ..., withdraw: bool = ...) -> None: ...
 
 class RetireSchemaResponse(_message.Message):
-    __slots__ = ("accepted",)
+    __slots__ = ("accepted", "withdrawn")
     ACCEPTED_FIELD_NUMBER: _ClassVar[int]
+    WITHDRAWN_FIELD_NUMBER: _ClassVar[int]
     accepted: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, accepted: _Optional[_Iterable[int]] = ...) -> None: ...
+    withdrawn: str
+    def __init__(self, accepted: _Optional[_Iterable[int]] = ..., withdrawn: _Optional[str] = ...) -> None: ...
 
 class SetSchemaModeRequest(_message.Message):
-    __slots__ = ("boundary", "mode")
+    __slots__ = ("boundary", "mode", "progress")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     mode: _boundaries_pb2.SchemaMode
-    def __init__(self, boundary: _Optional[str] = ..., mode: _Optional[_Union[_boundaries_pb2.SchemaMode, str]] = ...) -> None: ...
+    progress: SchemaModeProgress
+    def __init__(self, boundary: _Optional[str] = ..., mode: _Optional[_Union[_boundaries_pb2.SchemaMode, str]] = ..., progress: _Optional[_Union[SchemaModeProgress, _Mapping]] = ...) -> None: ...
 
 class SetSchemaModeResponse(_message.Message):
-    __slots__ = ("complete",)
+    __slots__ = ("complete", "progress")
     COMPLETE_FIELD_NUMBER: _ClassVar[int]
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
     complete: bool
-    def __init__(self, complete: bool = ...) -> None: ...
+    progress: SchemaModeProgress
+    def __init__(self, complete: bool = ..., progress: _Optional[_Union[SchemaModeProgress, _Mapping]] = ...) -> None: ...
+
+class SchemaModeProgress(_message.Message):
+    __slots__ = ("until_position", "previous_mode")
+    UNTIL_POSITION_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_MODE_FIELD_NUMBER: _ClassVar[int]
+    until_position: _types_pb2.Position
+    previous_mode: _boundaries_pb2.SchemaMode
+    def __init__(self, until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., previous_mode: _Optional[_Union[_boundaries_pb2.SchemaMode, str]] = ...) -> None: ...
 
 class ListSchemasRequest(_message.Message):
     __slots__ = ("boundary", "event_type", "from_index", "count", "consistency")
@@ -204,22 +228,26 @@ class RefusedEvent(_message.Message):
     def __init__(self, index: _Optional[int] = ..., why: _Optional[str] = ...) -> None: ...
 
 class CheckQueryRequest(_message.Message):
-    __slots__ = ("boundary", "query", "schemas")
+    __slots__ = ("boundary", "query", "schemas", "until_position")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     SCHEMAS_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_POSITION_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     query: _types_pb2.Query
     schemas: _containers.RepeatedCompositeFieldContainer[EventTypeSchema]
-    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ...) -> None: ...
+    until_position: _types_pb2.Position
+    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class CheckQueryResponse(_message.Message):
-    __slots__ = ("complete", "findings")
+    __slots__ = ("complete", "findings", "until_position")
     COMPLETE_FIELD_NUMBER: _ClassVar[int]
     FINDINGS_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_POSITION_FIELD_NUMBER: _ClassVar[int]
     complete: bool
     findings: _containers.RepeatedCompositeFieldContainer[QueryFinding]
-    def __init__(self, complete: bool = ..., findings: _Optional[_Iterable[_Union[QueryFinding, _Mapping]]] = ...) -> None: ...
+    until_position: _types_pb2.Position
+    def __init__(self, complete: bool = ..., findings: _Optional[_Iterable[_Union[QueryFinding, _Mapping]]] = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class QueryFinding(_message.Message):
     __slots__ = ("event_type", "field", "json_type", "events", "message")

@@ -25,16 +25,18 @@ class ListScheduledRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., from_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., count: _Optional[int] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ...) -> None: ...
 
 class ListScheduledResponse(_message.Message):
-    __slots__ = ("events", "next_position", "scheduled", "read_state")
+    __slots__ = ("events", "next_position", "scheduled", "read_state", "last_position")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_POSITION_FIELD_NUMBER: _ClassVar[int]
     SCHEDULED_FIELD_NUMBER: _ClassVar[int]
     READ_STATE_FIELD_NUMBER: _ClassVar[int]
+    LAST_POSITION_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_store_pb2.Event]
     next_position: _types_pb2.Position
     scheduled: int
     read_state: _event_store_pb2.ReadState
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., scheduled: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ...) -> None: ...
+    last_position: _types_pb2.Position
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., scheduled: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class CancelScheduledRequest(_message.Message):
     __slots__ = ("boundary", "position", "handle")

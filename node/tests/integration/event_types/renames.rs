@@ -1,0 +1,128 @@
+//! A name and its former names are one name.
+
+use tidemark_state_machine::command::FEATURE_LEVEL_RENAMES;
+
+use crate::support::{Cluster, shell::Shell, wait_until};
+
+const BEFORE: &str = r#"tidemark boundary create b
+    echo '{"Paid": {"properties": {"ref": {}, "inbox": {}, "agreed": {}}}, "Overdue": {"properties": {"ref": {}, "order": {}, "inbox": {}}}}' |
+        tidemark type declare b -"#;
+const STRICT: &str = "tidemark boundary change b --schemas strict";
+const RENAME: &str = r#"echo '{"Captured": {"x-formerly": ["Paid"], "required": ["email"], "properties": {
+    "order": {"x-formerly": ["ref"]}, "consent": {"x-formerly": ["agreed"]}, "email": {"x-formerly": ["inbox"], "examples": ["ann@new.example"]}
+}}}' | tidemark type declare b -"#;
+
+fn pay(order: &str) -> String {
+    format!("tidemark put b Paid ref={order} --expect 'none: @type=Paid and ref={order}'")
+}
+
+fn deadline(order: &str) -> String {
+    format!(
+        r#"echo '{{"event_type": "Overdue", "data": {{"ref": "{order}"}}, "delay_ms": 3600000, "fire_if": ["none: @type=Paid and ref={order}"]}}' |
+            tidemark append b"#
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_release_works_by_its_index_until_it_would_miss_an_event() {
+    let (cluster, shell) =
+        (Cluster::start(3, |config| config.limits.check_scan_keys = 100).await, Shell::new());
+    let follower = cluster.address((cluster.leader().await + 1) % 3);
+    let line = |line: &str| format!("export TIDEMARK_URL={follower}; {line}");
+    let readers = "tidemark index create b by_ref --field ref --where @type=Paid; tidemark group create b mailer --query @type=Paid";
+    shell.ok(&line(&format!("{BEFORE}; {STRICT}; {readers}; {} --key first", pay("o1")))).await;
+    shell.fails(&line(RENAME), "the group mailer of b misses the events with the type Captured").await;
+    shell.prints(&line(&format!("{RENAME} --yes")), "gets the index by_ref_renamed_").await;
+    shell.ok(&line("tidemark group change b mailer --query '@type in (Paid, Captured)'")).await;
+    let many = r#"seq 1500 | sed 's/.*/{"event_type": "Captured", "data": {"order": "o&", "email": "a"}}/' | tidemark append b"#;
+    shell.ok(&line(&format!("{many}; {}; {} --key first", pay("new"), pay("o1")))).await;
+    shell
+        .fails(
+            &line(&pay("o2")),
+            "consistency[0].query: the condition misses the events with order of Captured",
+        )
+        .await;
+    let forgetful = "tidemark put b Overdue --expect 'none: @type=Captured and order=new'";
+    shell.fails(&line(forgetful), "was renamed, and there is such an event at").await;
+    shell
+        .prints(&line("tidemark count b @type=Paid"), "the query misses the events with the type Captured")
+        .await;
+    let both = "'@type in (Paid, Captured) and (order=o2 or not order exists and ref=o2)'";
+    shell
+        .ok(&line(&format!(
+            r#"tidemark put b Overdue --expect "$(tidemark read b {both} --context): "{both}"#
+        )))
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deadline_follows_a_rename_once_all_members_can() {
+    let mut cluster =
+        Cluster::start(1, |config| config.cluster.feature_level = Some((FEATURE_LEVEL_RENAMES - 1).into()))
+            .await;
+    let (shell, address) = (Shell::new(), cluster.address(0));
+    let line = |line: &str| format!("export TIDEMARK_URL={address}; {line}");
+    shell
+        .prints(&line(&format!("{BEFORE}; {}; {RENAME}", deadline("before"))), "finish the upgrade first")
+        .await;
+    cluster.stop_node(0).await;
+    cluster.config(0).cluster.feature_level = None;
+    cluster.start_node(0).await;
+    let payments = "tidemark put b Captured order=before; tidemark put b Captured ref=after";
+    shell.ok(&line(&format!("{}; {}; {payments}", deadline("after"), deadline("unpaid")))).await;
+    let client = cluster.client(0).await;
+    wait_until("the level rises", async || {
+        client.cluster_info().await.expect("answered").feature_level >= FEATURE_LEVEL_RENAMES
+    })
+    .await;
+    let now = r#"for handle in $(tidemark schedule list b --json | grep -oE '"handle":"?[0-9]+' | tr -dc '0-9\n'); do
+        tidemark schedule move b $handle --in 1ms; done"#;
+    shell.ok(&line(now)).await;
+    wait_until("all are decided", async || {
+        !shell.ok(&line("tidemark schedule list b")).await.contains("Overdue")
+    })
+    .await;
+    let overdue = shell.ok(&line("tidemark read b @type=Overdue")).await;
+    assert!(overdue.contains("unpaid") && overdue.lines().count() == 1, "{overdue}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_keeps_its_order_across_a_rename() {
+    let (shell, _server) = Shell::with_server().await;
+    let group = "tidemark group create b g --ordered-by ref --shortest-backoff 1h --longest-backoff 1h";
+    let events =
+        "tidemark put b Paid ref=o1; tidemark put b Captured order=o1; tidemark put b Captured order=o2";
+    shell.ok(&format!("{BEFORE}; {group}; {RENAME}; {events}")).await;
+    let _consumer = shell
+        .command("exec tidemark consume b --group g --exec 'grep Captured >> handled'")
+        .spawn()
+        .expect("it starts");
+    wait_until("the other order is handled", async || shell.read("handled").contains("o2")).await;
+    assert!(!shell.read("handled").contains("o1"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erasure_covers_all_names_of_a_type_also_in_a_copy_from_before_the_rename() {
+    let (shell, _server) = Shell::with_server().await;
+    let old = "tidemark put b Paid ref=o-7 inbox=ann@old.example; tidemark put b Paid ref=o-7 inbox=ann@late.example --in 1h
+        tidemark put b Paid ref=o-7 inbox=kept-1 agreed=yes; tidemark put b Paid ref=o-8 inbox=kept-2; tidemark put b Overdue order=o-7 inbox=kept-3";
+    let new = "tidemark put b Captured order=o-7 email=ann@new.example";
+    shell.ok(&format!("{BEFORE}; {old}; tidemark export b --to copy; {RENAME}; {new}")).await;
+    let erase = "tidemark erase b 'order=o-7 and not consent exists' --fields email";
+    let preview = shell.ok(erase).await;
+    for part in [
+        "inbox of Paid",
+        "ref of Paid",
+        "would change 3 events",
+        "the schema of Captured contains",
+        "requires email of Captured",
+    ] {
+        assert!(preview.contains(part), "{part}: {preview}");
+    }
+    let replay = "tidemark boundary delete b --confirm b --wait 30; tidemark import copy; tidemark erase --replay record --yes";
+    for commands in [&format!("{erase} --yes --record record"), replay] {
+        shell.ok(commands).await;
+        let left = shell.ok("tidemark read b; tidemark schedule list b --json").await;
+        assert!(!left.contains("ann@") && left.matches("kept-").count() == 3, "{left}");
+    }
+}

@@ -1,0 +1,117 @@
+//! The renames of boundaries, for the readers that follow them in every mode: deadlines, ordered groups and erasures.
+
+use std::sync::Arc;
+
+use quick_cache::{Weighter, sync::Cache};
+use tidemark_proto::{ApiError, v1};
+use tidemark_schema::{Budget, Schemas, may_rename};
+use tidemark_state_machine::{
+    Fault, WriteContext,
+    catalog::schemas::{self, SchemasRow},
+    command::{AppendRequest, FEATURE_LEVEL_RENAMES},
+    context::Missed,
+    erasure::{Planner, Report, Request},
+    read, seeded,
+};
+use tidemark_storage::{BoundaryHash, Position, Read};
+
+use super::{rules::queries, wording};
+
+/// The schemas of `row` that are `wanted`, to be asked about names.
+fn for_names(row: &SchemasRow, wanted: fn(&str) -> bool) -> Schemas {
+    let mut schemas = Schemas::for_names();
+    for known in row.schemas.iter().filter(|known| !known.withdrawn && wanted(&known.schema)) {
+        // It was compiled before it was stored.
+        drop(schemas.add(&known.event_type, &known.schema, !known.retired));
+    }
+    schemas
+}
+
+pub(crate) fn of(row: &SchemasRow) -> Schemas {
+    for_names(row, may_rename)
+}
+
+/// Nothing: the `fire_if` has too many spellings.
+fn missed_by(fire_if: &WriteContext, renames: &Schemas) -> Option<Vec<Missed>> {
+    let queries = Vec::from_iter(queries(fire_if));
+    let found = renames.missed(&queries, &mut Budget::for_renames(&queries)).ok()?;
+    Some(found.into_iter().map(|(missed, _)| missed).collect())
+}
+
+/// `more`: the schemas of a replayed request.
+pub(crate) fn erasure_planner(
+    request: Request,
+    row: &SchemasRow,
+    more: &[v1::EventTypeSchema],
+) -> Result<Planner, ApiError> {
+    let mut renames = of(row);
+    for v1::EventTypeSchema { event_type, schema, .. } in more {
+        renames.add(event_type, schema, false).map_err(|why| wording::invalid_schema(event_type, &why))?;
+    }
+    if !renames.has_renames() || seeded!(ErasureIgnoresRenames) {
+        return Ok(Planner::new(request));
+    }
+    let mut others =
+        renames.for_erasure(&request).map_err(|_| ApiError::invalid("query", wording::TOO_MANY_SPELLINGS))?;
+    others.find_missed = Some(Arc::new(move |fire_if| missed_by(fire_if, &renames).unwrap_or_default()));
+    Ok(Planner::with_other_names(request, others))
+}
+
+/// The removed fields that an accepted schema requires, in words.
+pub(crate) fn required(report: &Report, row: &SchemasRow) -> Vec<String> {
+    let (schemas, mut budget) = (for_names(row, |_| true), Budget::full(0));
+    let required = report
+        .removed_from
+        .iter()
+        .filter(|(event_type, name)| schemas.requires(event_type, name, &mut budget));
+    required.map(|(event_type, name)| tidemark_schema::field_of(name, event_type)).collect()
+}
+
+/// With the boundary's latest change.
+type Known = (Position, Arc<Schemas>);
+
+#[derive(Clone)]
+struct ByBytes;
+
+impl Weighter<BoundaryHash, Known> for ByBytes {
+    fn weight(&self, _: &BoundaryHash, (_, schemas): &Known) -> u64 {
+        schemas.bytes() as u64
+    }
+}
+
+/// For blocking threads, because it compiles.
+pub(crate) struct RenameCache(Cache<BoundaryHash, Known, ByBytes>);
+
+impl RenameCache {
+    pub(crate) fn new() -> Self {
+        Self(super::cache(ByBytes))
+    }
+
+    /// Extends the context of `request`, which stands for a `fire_if`. Nothing: it has too many spellings.
+    pub(crate) fn add_missed(
+        &self,
+        source: &(impl Read + ?Sized),
+        request: &mut AppendRequest,
+    ) -> Result<Option<Vec<Missed>>, Fault> {
+        let hash = request.boundary;
+        let Some((boundary, fire_if)) = read::shared_boundary(source, hash)?.zip(request.context.as_mut())
+        else {
+            return Ok(Some(Vec::new()));
+        };
+        let renames = match self.0.get(&hash) {
+            Some((changed_at, renames)) if changed_at == boundary.changed_at => renames,
+            _ => {
+                let renames = Arc::new(of(&schemas::read(source, hash)?));
+                self.0.insert(hash, (boundary.changed_at, Arc::clone(&renames)));
+                renames
+            }
+        };
+        if !renames.has_renames()
+            || read::feature_level(source)? < FEATURE_LEVEL_RENAMES
+            || seeded!(ConditionsIgnoreRenames)
+        {
+            return Ok(Some(Vec::new()));
+        }
+        Ok(missed_by(fire_if, &renames).inspect(|missed| *fire_if = fire_if.with_missed(missed)))
+    }
+}
