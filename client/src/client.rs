@@ -175,7 +175,9 @@ impl Client {
         self.call(&request).await
     }
 
-    pub(crate) fn options(&self) -> &Options {
+    /// For `tidemark-eventsourcing`.
+    #[doc(hidden)]
+    pub fn options(&self) -> &Options {
         &self.inner.options
     }
 

@@ -6,7 +6,7 @@ use futures::{FutureExt, future::BoxFuture};
 use prost::Message;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
-use tidemark_client::{Client, Fold, History, Mark, json, v1};
+use tidemark_client::{Client, Fold, History, Mark, States, json, v1};
 
 use crate::{BoxError, DecodeError, ReadModel};
 
@@ -19,18 +19,52 @@ const SNAPSHOT_EVENTS: u64 = 1_000;
 pub struct Cached<'a> {
     name: String,
     version: u32,
+    key: String,
     store: Option<&'a dyn Snapshots>,
 }
 
 impl<'a> Cached<'a> {
     /// Change the version whenever the same events would give another state.
     pub fn new(name: impl Into<String>, version: u32) -> Self {
-        Self { name: name.into(), version, store: None }
+        Self { name: name.into(), version, key: String::new(), store: None }
+    }
+
+    /// Stands for the arguments that the fold uses and the selection lacks, such as a currency.
+    pub fn key(self, key: impl Into<String>) -> Self {
+        Self { key: key.into(), ..self }
     }
 
     /// Also keeps snapshots among the checkpoints of `store`, which gets no events. A failure of the store is only logged.
     pub fn snapshots(self, store: &'a (impl ReadModel + Sync)) -> Self {
         Self { store: Some(store), ..self }
+    }
+
+    /// Snapshots are optional, so no command waits long for them (ADR 055).
+    async fn use_store<T: Default>(
+        &self,
+        client: &Client,
+        work: impl Future<Output = Result<T, BoxError>>,
+    ) -> Result<T, BoxError> {
+        if client.states().is_paused(&self.name) {
+            return Ok(T::default());
+        }
+        let timeout = client.options().request_timeout;
+        tokio::time::timeout(timeout / 5, work).await.unwrap_or_else(|_| {
+            client.states().pause(&self.name, timeout);
+            Err("its store has not responded in time".into())
+        })
+    }
+
+    /// The row of a state, and its record. Earlier releases had one row for all versions. The version that is in it keeps it.
+    async fn find(&self, store: &dyn Snapshots, name: &str) -> Result<(String, String), BoxError> {
+        let own = store.load(name).await?;
+        if let Some((former, _)) = name.rsplit_once(':').filter(|_| own.is_empty()) {
+            let text = store.load(former).await?;
+            if text.starts_with(&format!(r#"{{"version":{},"#, self.version)) {
+                return Ok((former.to_owned(), text));
+            }
+        }
+        Ok((name.to_owned(), own))
     }
 }
 
@@ -88,6 +122,10 @@ pub(crate) trait AnyDefinition: Send + Sync {
 
     /// A fold from the start, which must not be kept.
     fn begin(&self) -> Box<dyn AnyRun + '_>;
+
+    /// How its state differs from that of a plain fold. Nothing after an error, which a command gets too.
+    #[cfg(feature = "testing")]
+    fn difference<'s>(&'s self, client: &'s Client, boundary: &'s str) -> BoxFuture<'s, Option<String>>;
 }
 
 /// A [`Run`] of any state.
@@ -108,57 +146,83 @@ impl<S: Serialize + DeserializeOwned + PartialEq + Clone + Send + Sync + 'static
 /// The fold of one command.
 struct Run<'d, S, E> {
     model: &'d Definition<'d, S, E>,
+    /// Empty if the state must not be kept.
     name: String,
     /// The state is absent before the first read, and after an event that cannot be decoded.
     record: Record<Option<S>>,
     undecodable: Option<DecodeError>,
-    had_record: bool,
-    has_begun_anew: bool,
+    /// The record that was last read or kept.
+    text: Arc<str>,
+    is_due: bool,
+    was_stale: bool,
 }
 
 impl<S: State, E> AnyDefinition for Definition<'_, S, E> {
     fn begin(&self) -> Box<dyn AnyRun + '_> {
-        let record = Record { version: self.cached.version, mark: Mark::default(), unsaved: 0, state: None };
-        Box::new(Run {
-            model: self,
-            name: String::new(),
-            record,
-            undecodable: None,
-            had_record: false,
-            has_begun_anew: false,
-        })
+        Box::new(Run::new(self, String::new()))
     }
 
     fn resume<'s>(&'s self, client: &'s Client, boundary: &'s str) -> BoxFuture<'s, Box<dyn AnyRun + 's>> {
         Box::pin(async move {
-            let Cached { name, version, store } = &self.cached;
+            let cached @ Cached { name, version, key, store } = &self.cached;
             let start = json::write(&("rust", boundary, &self.initial))
                 .map(|written| written.bytes)
                 .unwrap_or_default();
-            let hash = blake3::Hasher::new().update(&start).update(&self.query.encode_to_vec()).finalize();
-            let name = format!("model:{name}:{}", &hash.to_hex()[..32]);
-            let text = match (client.states().get(&name), store) {
-                (None, Some(store)) => {
-                    store.load(&name).await.map(Arc::from).inspect_err(|error| warn(&name, error)).ok()
+            let key = if key.is_empty() { String::new() } else { format!("\0{key}") };
+            let hash = blake3::hash(&[start, self.query.encode_to_vec(), key.into_bytes()].concat());
+            let mut run = Run::new(self, format!("model:{name}:{}:v{version}", &hash.to_hex()[..32]));
+            if let (None, Some(store)) = (run.adopt(client.states()), store) {
+                match cached.use_store(client, cached.find(*store, &run.name)).await {
+                    Ok((_, text)) => _ = run.read(text.into()),
+                    Err(error) => warn(&run.name, &error),
                 }
-                (text, _) => text,
-            };
-            let text = text.unwrap_or_default();
-            let found =
-                serde_json::from_str(&text).ok().filter(|found: &Record<S>| found.version == *version);
-            let (mark, unsaved, state) =
-                found.map(|found| (found.mark, found.unsaved, Some(found.state))).unwrap_or_default();
-            let (record, had_record) = (Record { version: *version, mark, unsaved, state }, !text.is_empty());
-            Box::new(Run { model: self, name, record, undecodable: None, had_record, has_begun_anew: false })
-                as _
+            }
+            Box::new(run) as _
         })
     }
+
+    #[cfg(feature = "testing")]
+    fn difference<'s>(&'s self, client: &'s Client, boundary: &'s str) -> BoxFuture<'s, Option<String>> {
+        Box::pin(async move {
+            let (mut run, mut read) = (self.resume(client, boundary).await, None);
+            let both = client.decide(boundary, self.query.clone()).and(self.query.clone());
+            let mut histories = vec![run.history()];
+            both.run_on(&mut histories, |context, histories| {
+                read = Some((state_of::<S>(&mut histories[0])?, context.found()[1].events().to_vec()));
+                Ok::<_, DecodeError>(tidemark_client::Decision::nothing())
+            })
+            .await
+            .ok()?;
+            let mark = histories[0].mark;
+            run.keep(client, mark).await;
+            let ((cached, events), mut plain, mut copied) =
+                (read?, self.initial.clone(), self.initial.clone());
+            for event in &events {
+                plain = (self.evolve)(plain, (self.decode)(event).ok()?, event);
+                copied = copy_of(&copied).map_or(copied, |(copy, _)| copy);
+                copied = (self.evolve)(copied, (self.decode)(event).ok()?, event);
+            }
+            let other = [cached, copied].into_iter().find(|state| *state != plain)?;
+            let (other, (_, plain)) = (serde_json::to_string(&other).ok()?, copy_of(&plain).ok()?);
+            Some(format!("the cached model {} gives {other}, but a plain fold {plain}", self.cached.name))
+        })
+    }
+}
+
+/// A faithful copy, and its JSON.
+fn copy_of<S: State>(state: &S) -> Result<(S, Box<RawValue>), BoxError> {
+    let written = serde_json::value::to_raw_value(state)?;
+    let copy: S = serde_json::from_str(written.get())?;
+    if copy != *state {
+        return Err("its state would be read back with another value: check its serde attributes".into());
+    }
+    Ok((copy, written))
 }
 
 impl<S: State, E> Fold for Run<'_, S, E> {
     fn clear(&mut self) {
         (self.record.state, self.record.unsaved) = (Some(self.model.initial.clone()), 0);
-        (self.undecodable, self.has_begun_anew) = (None, true);
+        (self.undecodable, self.was_stale) = (None, !self.text.is_empty());
     }
 
     fn take(&mut self, event: &v1::Event) {
@@ -168,6 +232,19 @@ impl<S: State, E> Fold for Run<'_, S, E> {
             Ok(decoded) => self.record.state = Some((self.model.evolve)(state, decoded, event)),
             Err(error) => self.undecodable = Some(error),
         }
+    }
+
+    fn name(&self) -> Option<&str> {
+        Some(&*self.name).filter(|name| !name.is_empty())
+    }
+
+    fn adopt(&mut self, states: &States) -> Option<Mark> {
+        self.read(states.get(&self.name).filter(|text| *text != self.text)?)
+    }
+
+    fn publish(&mut self, states: &States, mark: Mark) {
+        // The end of the command logs a failure.
+        let _ = self.remember(states, mark);
     }
 
     fn state(&mut self) -> Box<dyn Any> {
@@ -201,33 +278,50 @@ impl<S: State, E> AnyRun for Run<'_, S, E> {
     }
 }
 
-impl<S: State, E> Run<'_, S, E> {
-    async fn write(&self, client: &Client, mark: Mark) -> Result<(), BoxError> {
-        let Record { version, unsaved, state: Some(state), .. } = &self.record else { return Ok(()) };
-        if !mark.can_continue() {
-            return Ok(());
+impl<'d, S: State, E> Run<'d, S, E> {
+    fn new(model: &'d Definition<'d, S, E>, name: String) -> Self {
+        let record = Record { version: model.cached.version, mark: Mark::default(), unsaved: 0, state: None };
+        Self { model, name, record, undecodable: None, text: Arc::default(), is_due: false, was_stale: false }
+    }
+
+    fn read(&mut self, text: Arc<str>) -> Option<Mark> {
+        self.text = text;
+        let Record { version, mark, unsaved, state } = serde_json::from_str(&self.text).ok()?;
+        (self.record, self.was_stale) = (Record { version, mark, unsaved, state: Some(state) }, false);
+        Some(mark)
+    }
+
+    /// Tells whether there is a state to keep.
+    fn remember(&mut self, states: &States, mark: Mark) -> Result<bool, BoxError> {
+        let Record { version, unsaved, state: Some(state), .. } = &mut self.record else { return Ok(false) };
+        if self.name.is_empty() || !mark.can_continue() {
+            return Ok(false);
         }
         // The name includes the initial state only if that can be written.
         json::write(&self.model.initial)?;
-        let written: Box<RawValue> = serde_json::value::to_raw_value(state)?;
-        if serde_json::from_str::<S>(written.get())? != *state {
-            return Err("its state would be read back with another value: check its serde attributes".into());
+        let (_, state) = copy_of(state)?;
+        if *unsaved >= SNAPSHOT_EVENTS {
+            (*unsaved, self.is_due) = (0, true);
         }
-        let is_due = *unsaved >= SNAPSHOT_EVENTS;
-        let record =
-            Record { version: *version, mark, unsaved: if is_due { 0 } else { *unsaved }, state: written };
-        let text = Arc::from(serde_json::to_string(&record)?);
-        client.states().put(&self.name, Arc::clone(&text));
-        // A stale snapshot may hold erased data.
-        if let Some(store) =
-            self.model.cached.store.filter(|_| is_due || self.had_record && self.has_begun_anew)
-        {
-            let stored = store.load(&self.name).await?;
-            if is_due || !stored.is_empty() {
-                store.swap(&self.name, &stored, &text).await?;
+        self.text =
+            serde_json::to_string(&Record { version: *version, mark, unsaved: *unsaved, state })?.into();
+        states.put(&self.name, Arc::clone(&self.text));
+        Ok(true)
+    }
+
+    async fn write(&mut self, client: &Client, mark: Mark) -> Result<(), BoxError> {
+        let is_needed = self.remember(client.states(), mark)? && (self.is_due || self.was_stale);
+        let cached = &self.model.cached;
+        let Some(store) = cached.store.filter(|_| is_needed) else { return Ok(()) };
+        let save = async {
+            let (row, stored) = cached.find(store, &self.name).await?;
+            // A stale snapshot may hold erased data.
+            if self.is_due || !stored.is_empty() {
+                store.swap(&row, &stored, &self.text).await?;
             }
-        }
-        Ok(())
+            Ok(())
+        };
+        cached.use_store(client, save).await
     }
 }
 

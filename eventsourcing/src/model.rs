@@ -24,7 +24,7 @@ type Fold<'a, S> = Box<dyn Fn(&mut Read<'_, '_>) -> Result<S, DecodeError> + Sen
 /// A state that is folded from the events of a query. A [`Selection`](crate::Selection) makes one, and [`Models`] combines several.
 #[must_use]
 pub struct Model<'a, S> {
-    facts: Vec<(Facts, Option<Box<dyn AnyDefinition + 'a>>)>,
+    pub(crate) facts: Vec<(Facts, Option<Box<dyn AnyDefinition + 'a>>)>,
     criteria: Vec<v1::Criterion>,
     fold: Fold<'a, S>,
 }
@@ -66,7 +66,7 @@ impl<'a, S: 'a> Model<'a, S> {
         self.state_until(client, boundary, None).await
     }
 
-    /// Reads the state at an earlier position or time. A cached model is folded from the start, and its cache is left alone.
+    /// Reads the state at an earlier position or time, or just after an append. A cached model is folded from the start, and its cache is left alone.
     ///
     /// # Errors
     /// As [`state`](Self::state). A point that retention has removed, or a position that a restore has lost, is refused.

@@ -58,8 +58,15 @@ impl Fixture {
         }
     }
 
-    /// Executes a command.
+    /// Executes a command, after it has asserted that each cached model gives the state of a plain fold.
     pub async fn when<'a, R: Debug + 'a>(&self, command: Command<'a, R>) -> Outcome<R> {
+        for cached in command.0.facts.iter().filter_map(|(_, cached)| cached.as_ref()) {
+            if let Some(how) = cached.difference(&self.client, self.boundary).await {
+                panic!(
+                    "{how}: give it a key for the arguments of its fold, and let the fold depend on nothing else"
+                );
+            }
+        }
         let mut saved = Vec::new();
         let record = |decided: Result<Vec<EventToSave>, R>| {
             saved = decided?;

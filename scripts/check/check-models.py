@@ -54,7 +54,9 @@ class Scene:
         append_payments(self.nodes, "a", amounts, **options)
         return amounts[0]
 
-    def compared(self, one: Commander, step: Callable[[], Attempt | None]) -> Attempt | None:
+    def compared(
+        self, one: Commander, step: Callable[[], Attempt | None]
+    ) -> Attempt | None:
         """An event may expire or come due during the step."""
         before, seen = self.amounts(), step()
         if seen and seen[:2] != fold(before):
@@ -76,15 +78,21 @@ class Scene:
 
     def expire(self) -> Callable[[], object]:
         amount = self.pay(ttl_ms=1000)
-        return lambda: wait_until("the event has expired", lambda: amount not in self.amounts())
+        return lambda: wait_until(
+            "the event has expired", lambda: amount not in self.amounts()
+        )
 
     def come_due(self) -> Callable[[], object]:
         amount = self.pay(delay_ms=500)
-        return lambda: wait_until("the event has happened", lambda: amount in self.amounts())
+        return lambda: wait_until(
+            "the event has happened", lambda: amount in self.amounts()
+        )
 
     def erase(self) -> Callable[[], object]:
         query = f"amount={self.pay()}"
-        return lambda: self.run("erase", "payments", query, "--fields=account", "--release=account", "--yes")
+        return lambda: self.run(
+            "erase", "payments", query, "--fields=account", "--release=account", "--yes"
+        )
 
     def remove(self) -> Callable[[], object]:
         def limit() -> None:
@@ -108,7 +116,13 @@ class Scene:
         def go_back() -> None:
             self.nodes.kill()
             shutil.rmtree(self.nodes.program.directory / "n1")
-            self.run("restore", file, "--node-id=1", f"--initial-members=1={self.nodes.advertised[0]}", "--data-dir=n1")
+            self.run(
+                "restore",
+                file,
+                "--node-id=1",
+                f"--initial-members=1={self.nodes.advertised[0]}",
+                "--data-dir=n1",
+            )
             self.start_node()
 
         self.run("backup", "--to", file := f"{random.random()}.backup")
@@ -122,8 +136,16 @@ class Scene:
 
     def random_round(self) -> None:
         """Each change comes between two commands on a cached model, and between two attempts on one that is not."""
-        changes = [self.expire, self.come_due, self.erase, self.remove, self.create_again]
-        steps = [(change, version) for change in changes for version in (0, 1)] + [(self.restore, 1)]
+        changes = [
+            self.expire,
+            self.come_due,
+            self.erase,
+            self.remove,
+            self.create_again,
+        ]
+        steps = [(change, version) for change in changes for version in (0, 1)] + [
+            (self.restore, 1)
+        ]
         for prepare, version in random.sample(steps, len(steps)):
             self.pay(random.choice([1, 3, 140]))
             change = prepare()
@@ -137,8 +159,16 @@ class Scene:
             self.finish()
 
     def barriers(self) -> int:
-        page = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{self.metrics}/metrics").read()
-        return int(re.findall(rb'read_duration_seconds_count{\w+="linearizable"} (\d+)', page)[0])
+        page = (
+            urllib.request.build_opener(urllib.request.ProxyHandler({}))
+            .open(f"http://{self.metrics}/metrics")
+            .read()
+        )
+        return int(
+            re.findall(rb'read_duration_seconds_count{\w+="linearizable"} (\d+)', page)[
+                0
+            ]
+        )
 
     def written_bytes(self) -> int:
         """To files and sockets."""
@@ -153,11 +183,18 @@ class Scene:
             for _ in range(3):
                 barriers, written = self.barriers(), self.written_bytes()
                 seen = one.begin("a", 1)
-                costs.append((self.written_bytes() - written, self.barriers() - barriers))
+                costs.append(
+                    (self.written_bytes() - written, self.barriers() - barriers)
+                )
                 require(one, "that it folds only the new event", seen.folded == 1, seen)
                 one.send(1)
             # The node also writes for other reasons, and may have to ask for a barrier that it could have spared.
-            require(one, "one barrier and few bytes", any(size < 2000 and barriers == 1 for size, barriers in costs), costs)
+            require(
+                one,
+                "one barrier and few bytes",
+                any(size < 2000 and barriers == 1 for size, barriers in costs),
+                costs,
+            )
             one.begin("a", 0)
             sizes = []
             for _ in range(3):
@@ -169,47 +206,104 @@ class Scene:
             one.send(1)
 
     def use_snapshots(self) -> None:
-        """They outlast their process, but neither a new version nor an erasure."""
+        """They outlast their process, but not an erasure. Each version has its own."""
         self.restart_clients()
         for one in self.commanders:
-            for version, is_resumed in (1, True), (2, False):
+            for version, is_resumed in (2, False), (1, True):
                 seen = self.compared(one, partial(one.begin, "a", version))
-                require(one, f"a snapshot to count: {is_resumed}", bool(seen and seen.folded < 100) == is_resumed, seen)
+                require(
+                    one,
+                    f"a snapshot to count: {is_resumed}",
+                    bool(seen and seen.folded < 100) == is_resumed,
+                    seen,
+                )
                 one.send(1)
-        self.run("erase", "payments", "amount>1", "--fields=account", "--release=account", "--yes")
+        self.run(
+            "erase",
+            "payments",
+            "amount>1",
+            "--fields=account",
+            "--release=account",
+            "--yes",
+        )
         self.restart_clients()
         self.begin(2)
         self.finish()
         self.restart_clients()
         for one in self.commanders:
             seen = self.compared(one, partial(one.begin, "a", 2))
-            require(one, "that the stale snapshot was replaced", bool(seen and seen.folded < seen.events), seen)
+            require(
+                one,
+                "that the stale snapshot was replaced",
+                bool(seen and seen.folded < seen.events),
+                seen,
+            )
         self.finish()
+
+    def put_copy_back(self) -> None:
+        """The cluster stays the same. In so wide a bucket, new events also get the positions of the lost ones."""
+
+        def restart_with_copy(source: str, target: str) -> None:
+            self.nodes.kill()
+            shutil.rmtree(self.nodes.program.directory / target, ignore_errors=True)
+            shutil.copytree(
+                self.nodes.program.directory / source,
+                self.nodes.program.directory / target,
+            )
+            self.start_node()
+
+        self.nodes.kill()
+        shutil.rmtree(self.nodes.program.directory / "n1")
+        self.start_node()
+        create_payments(self.nodes, "--time-bucket-ms=86400000")
+        for source, target, count in ("n1", "copy", 3), ("copy", "n1", 100):
+            restart_with_copy(source, target)
+            self.pay(count)
+            self.begin(1)
+            self.finish()
 
 
 def fold(amounts: list[int]) -> tuple[int, int]:
-    return len(amounts), reduce(lambda digest, amount: (digest * 31 + amount) % 1_000_000_007, amounts, 0)
+    return len(amounts), reduce(
+        lambda digest, amount: (digest * 31 + amount) % 1_000_000_007, amounts, 0
+    )
 
 
 def resume(release: Path, tidemark: Path, languages: list[str]) -> None:
     """Today's node and clients continue with what a release has stored."""
     with ExitStack() as at_end:
-        directory = Path(at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-models-")))
+        directory = Path(
+            at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-models-"))
+        )
         shutil.unpack_archive(release / "sqlite.tar.gz", directory)
         nodes = at_end.enter_context(Nodes(tidemark, directory, 1))
         program = nodes.program
-        flags = [f"--config={release / 'configuration.toml'}", "--data-dir=data", "--engine=sqlite"]
+        flags = [
+            f"--config={release / 'configuration.toml'}",
+            "--data-dir=data",
+            "--engine=sqlite",
+        ]
         nodes.nodes[1] = program.start("server", *flags, f"--listen={nodes.url}")
         program.variables["TIDEMARK_TOKEN_FILE"] = str(directory / "data/admin.token")
-        wait_until("the node serves", lambda: program.run("count", "payments").returncode == 0)
+        wait_until(
+            "the node serves", lambda: program.run("count", "payments").returncode == 0
+        )
         append_payments(nodes, "a", [7, -7])
         expected = fold(amounts_in(nodes))
         variables = user_environment(tidemark, directory) | program.variables
         for language in languages:
             tables = (release / f"clients/{language}.sql").read_text()
-            with closing(Commander(language, directory, variables, tables)) as one, closing(one.projector):
+            with (
+                closing(Commander(language, directory, variables, tables)) as one,
+                closing(one.projector),
+            ):
                 seen = one.begin("a", 1)
-                require(one, f"{expected} from the snapshot of {release.name}", seen[:2] == expected and seen.folded < 10, seen)
+                require(
+                    one,
+                    f"{expected} from the snapshot of {release.name}",
+                    seen[:2] == expected and seen.folded < 10,
+                    seen,
+                )
                 one.projector.start()
                 compare_with_log(nodes, [one.projector])
 
@@ -220,20 +314,31 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
     random.seed(options.seed)
-    for tables in sorted(ROOT.glob("node/tests/fixtures/releases/*/clients")) or sys.exit("no release has client fixtures"):
+    for tables in sorted(
+        ROOT.glob("node/tests/fixtures/releases/*/clients")
+    ) or sys.exit("no release has client fixtures"):
         resume(tables.parent, options.tidemark, options.languages)
     with ExitStack() as at_end:
-        directory = Path(at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-models-")))
+        directory = Path(
+            at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-models-"))
+        )
         scene = Scene(at_end.enter_context(Nodes(options.tidemark, directory, 1)))
-        variables = user_environment(options.tidemark, directory) | {"TIDEMARK_URL": scene.nodes.url}
+        variables = user_environment(options.tidemark, directory) | {
+            "TIDEMARK_URL": scene.nodes.url
+        }
         for language in options.languages:
-            scene.commanders.append(at_end.enter_context(closing(Commander(language, directory, variables))))
+            scene.commanders.append(
+                at_end.enter_context(closing(Commander(language, directory, variables)))
+            )
         scene.count_reads()
         scene.use_snapshots()
         scene.create_again()()
         for _ in range(options.rounds):
             scene.random_round()
-    print(f"the models of {', '.join(options.languages)} equal a full fold, and read only what is new")
+        scene.put_copy_back()
+    print(
+        f"the models of {', '.join(options.languages)} equal a full fold, and read only what is new"
+    )
 
 
 if __name__ == "__main__":

@@ -24,35 +24,69 @@ class Attempt(NamedTuple):
 
 
 class Commander:
-    def __init__(self, language: str, directory: Path, variables: dict[str, str], tables: str = CREATE) -> None:
+    def __init__(
+        self,
+        language: str,
+        directory: Path,
+        variables: dict[str, str],
+        tables: str = CREATE,
+    ) -> None:
         self.language = language
-        self.projector = Projector(language, Sqlite(directory / f"{language}.db", tables), variables)
+        self.projector = Projector(
+            language, Sqlite(directory / f"{language}.db", tables), variables
+        )
         self.start()
 
     def start(self) -> None:
-        command, variables = self.projector.command("commands"), self.projector.variables
-        self.process = subprocess.Popen(command, env=variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        command, variables = (
+            self.projector.command("commands"),
+            self.projector.variables,
+        )
+        self.process = subprocess.Popen(
+            command,
+            env=variables,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
 
     def close(self) -> None:
         with self.process:
             self.process.kill()
 
     def begin(self, account: str, version: int) -> Attempt:
-        return self.send(f"{account} {version} {uuid.uuid4()}") or sys.exit(f"{self.language} has not run its rules")
+        return self.send(f"{account} {version} {uuid.uuid4()}") or sys.exit(
+            f"{self.language} has not run its rules"
+        )
 
     def send(self, line: object) -> Attempt | None:
         """None if the command is done."""
         assert self.process.stdin and self.process.stdout
         print(line, file=self.process.stdin, flush=True)
-        words = self.process.stdout.readline().split() or sys.exit(f"{self.language} has ended")
+        words = self.process.stdout.readline().split() or sys.exit(
+            f"{self.language} has ended"
+        )
         return None if words == ["done"] else Attempt(*map(int, words))
 
 
-def create_payments(nodes: Nodes) -> None:
-    nodes.program.output("boundary", "create", "payments", "--partial-history")
-    nodes.program.output("index", "create", "payments", "by_account", "--field=account", "--wait")
+def create_payments(nodes: Nodes, *flags: str) -> None:
+    nodes.program.output("boundary", "create", "payments", "--partial-history", *flags)
+    nodes.program.output(
+        "index", "create", "payments", "by_account", "--field=account", "--wait"
+    )
 
 
-def append_payments(nodes: Nodes, account: str, amounts: range | list[int], **options: int) -> None:
-    events = ({"event_type": "Paid", "data": {"account": account, "amount": amount}, **options} for amount in amounts)
-    nodes.program.output("append", "payments", "--batch=1000", typed="\n".join(map(json.dumps, events)))
+def append_payments(
+    nodes: Nodes, account: str, amounts: range | list[int], **options: int
+) -> None:
+    events = (
+        {
+            "event_type": "Paid",
+            "data": {"account": account, "amount": amount},
+            **options,
+        }
+        for amount in amounts
+    )
+    nodes.program.output(
+        "append", "payments", "--batch=1000", typed="\n".join(map(json.dumps, events))
+    )

@@ -5,6 +5,7 @@ use std::any::Any;
 use serde::{Deserialize, Serialize};
 use tidemark_proto::v1;
 
+use super::states::States;
 use crate::{
     context::{following, order},
     types::NOTHING,
@@ -27,10 +28,18 @@ pub struct Mark {
     ends: Option<(Place, Place)>,
     /// When the first of them expires.
     expires_ms: Option<u64>,
+    /// Of the last match, because a node that has lost it may assign its position again. Older snapshots lack it.
+    appended_ms: Option<i64>,
 }
 
 fn origin_of(view: &v1::ReadState) -> Option<[u64; 3]> {
     Some([view.cluster_digest?, view.incarnation?, view.erased_id?])
+}
+
+fn appended_ms(event: &v1::Event) -> Option<i64> {
+    event
+        .date_appended
+        .map(|at| at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos / 1_000_000)))
 }
 
 impl Mark {
@@ -39,8 +48,9 @@ impl Mark {
         self.origin.is_some()
     }
 
+    /// The last match is read again, which shows that the node still has it.
     pub(super) fn next(&self) -> Option<v1::Position> {
-        following(position(self.through))
+        self.ends.map(|(_, last)| position(last)).or_else(|| following(position(self.through)))
     }
 
     pub(super) fn latest(&self) -> v1::Position {
@@ -53,20 +63,25 @@ impl Mark {
             || self.ends.zip(view.removed_to).is_some_and(|((first, _), cut)| first <= order(&cut))
     }
 
-    /// Goes on in `view`, unless that shows other matches up to here.
-    pub(super) fn continues_in(&mut self, view: &v1::ReadState) -> bool {
+    /// Goes on with a read from [`next`](Self::next), unless that shows other matches up to here.
+    pub(super) fn continues_in(&mut self, view: &v1::ReadState, first: Option<&v1::Event>) -> bool {
         if self.origin.is_none() {
             self.origin = origin_of(view);
             return true;
         }
+        let is_last = |event: &v1::Event| {
+            event.position == Some(self.latest())
+                && self.appended_ms.is_none_or(|at| Some(at) == appended_ms(event))
+        };
         self.origin == origin_of(view)
             && view.head_position.is_some_and(|head| self.through <= order(&head))
             && !self.has_lost_events(view)
+            && (self.ends.is_none() || first.is_some_and(is_last))
     }
 
     pub(super) fn add(&mut self, event: &v1::Event) {
         let at = order(&event.position.unwrap_or_default());
-        self.through = at;
+        (self.through, self.appended_ms) = (at, appended_ms(event));
         self.ends = Some(self.ends.map_or((at, at), |(first, last)| (first.min(at), last.max(at))));
         let expires_ms = event
             .expires_at
@@ -89,6 +104,19 @@ pub trait Fold: Send {
 
     /// The result so far.
     fn state(&mut self) -> Box<dyn Any>;
+
+    /// Folds with one name share a long read: one makes it, and the others go on from its result.
+    fn name(&self) -> Option<&str> {
+        None
+    }
+
+    /// Takes over what another fold has published meanwhile.
+    fn adopt(&mut self, _states: &States) -> Option<Mark> {
+        None
+    }
+
+    /// Offers the result so far to other folds.
+    fn publish(&mut self, _states: &States, _mark: Mark) {}
 }
 
 /// The matches of one of the facts, from one attempt to the next.

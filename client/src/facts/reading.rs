@@ -163,7 +163,8 @@ impl<'d> FactReader<'d> {
         };
         match self.client.page_on_stream(&request).await {
             Ok(Some(v1::GetEventsResponse { events, has_more, read_state: Some(view), .. })) => {
-                let (continues, head) = (history.mark.continues_in(&view), self.end(first.or(Some(&view))));
+                let (continues, head) =
+                    (history.mark.continues_in(&view, events.first()), self.end(first.or(Some(&view))));
                 for event in
                     events.into_iter().take_while(|event| continues && !is_beyond(event.position, head))
                 {
@@ -182,6 +183,14 @@ impl<'d> FactReader<'d> {
             Ok(_) | Err(Error::Api(_)) => {}
             Err(error) => return Err(error.into()),
         }
+        let (states, patience) = (self.client.states(), self.client.options().request_timeout);
+        let mut _lead = None;
+        if let Some(fold) = &mut history.fold
+            && let Some(name) = fold.name()
+        {
+            _lead = states.lead_or_wait(name, patience).await;
+            history.mark = fold.adopt(states).unwrap_or(history.mark);
+        }
         loop {
             let continues = history.mark.can_continue();
             match Box::pin(self.read_rest(request.clone(), history, first)).await {
@@ -189,7 +198,12 @@ impl<'d> FactReader<'d> {
                     if continues
                         && (error.as_history_removed().is_some() || error.as_history_lost().is_some()) => {}
                 Ok(None) => {}
-                Ok(Some(view)) => return Ok(view),
+                Ok(Some(view)) => {
+                    if let Some(fold) = &mut history.fold {
+                        fold.publish(states, history.mark);
+                    }
+                    return Ok(view);
+                }
                 Err(failed) => return Err(failed),
             }
             self.clear(history);
@@ -214,7 +228,7 @@ impl<'d> FactReader<'d> {
         });
         let mut next = reader.next().await?;
         let view = reader.read_state().copied().unwrap_or_default();
-        if !history.mark.continues_in(&view) {
+        if !history.mark.continues_in(&view, next.as_ref()) {
             return Ok(None);
         }
         let head = self.end(first.or(Some(&view)));
@@ -232,6 +246,9 @@ impl<'d> FactReader<'d> {
     }
 
     fn add(&self, history: &mut History<'_>, event: v1::Event) -> Result<(), Failed> {
+        if event.position == Some(history.mark.latest()) {
+            return Ok(());
+        }
         if history.fold.is_none() && self.held.fetch_add(1, Ordering::Relaxed) >= self.events_max {
             return Err(Failed::TooManyEvents);
         }

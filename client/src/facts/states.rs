@@ -3,6 +3,10 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 
 const GENERATION_BYTES: usize = 32 << 20;
 
@@ -19,6 +23,10 @@ struct Generations {
     old: HashMap<String, Arc<str>>,
     young_bytes: usize,
     has_timer: bool,
+    /// By state: the channel is closed after the read that other commands wait for.
+    long_reads: HashMap<String, watch::Receiver<()>>,
+    /// By model: when its silent store is asked again.
+    paused_until: HashMap<String, Instant>,
 }
 
 impl Generations {
@@ -28,6 +36,31 @@ impl Generations {
 }
 
 impl States {
+    /// Others wait until the result is dropped. Their wait has a limit, because a future may never be polled again.
+    pub(super) async fn lead_or_wait(&self, name: &str, patience: Duration) -> Option<watch::Sender<()>> {
+        let (lead, own) = watch::channel(());
+        let mut leading = {
+            let reads = &mut self.0.lock().long_reads;
+            reads.retain(|_, read| read.has_changed().is_ok());
+            reads.entry(name.to_owned()).or_insert_with(|| own.clone()).clone()
+        };
+        if leading.same_channel(&own) {
+            return Some(lead);
+        }
+        let _ = timeout(patience, leading.changed()).await;
+        None
+    }
+
+    /// Whether the store of this model is left alone.
+    pub fn is_paused(&self, model: &str) -> bool {
+        self.0.lock().paused_until.get(model).is_some_and(|until| Instant::now() < *until)
+    }
+
+    /// Leaves it alone for a while.
+    pub fn pause(&self, model: &str, time: Duration) {
+        self.0.lock().paused_until.insert(model.to_owned(), Instant::now() + time);
+    }
+
     /// The record of this name.
     pub fn get(&self, name: &str) -> Option<Arc<str>> {
         let all = self.0.lock();

@@ -1,10 +1,19 @@
 //! The commands of the example, and the test kit.
 
+use std::{
+    future::pending,
+    sync::atomic::{AtomicU32, Ordering::Relaxed},
+    time::Duration,
+};
+
 use futures::future::join_all;
 use tidemark_client::{
-    ApiError, DecideError, Decision, EventToSave, NotDone, Query, SaveRequest, Work, event_type, tag, v1,
+    ApiError, Client, DecideError, Decision, EventToSave, NotDone, Options, Query, SaveRequest, Work,
+    event_type, tag, v1,
 };
-use tidemark_eventsourcing::{Cached, CommandError, DomainEvent, Exact, Models, testing::Fixture};
+use tidemark_eventsourcing::{
+    Batch, BoxError, Cached, CommandError, DomainEvent, Exact, Models, ReadModel, testing::Fixture,
+};
 use tidemark_proto::query_text::query_text;
 
 use crate::domain::{Course, Event, courses_of, define, free_seats, subscribe};
@@ -140,5 +149,52 @@ async fn a_state_is_cached_for_its_initial_value_and_only_if_json_keeps_it() {
         assert!(
             matches!(refused, Err(CommandError::Refused((Lossy { count: 2 }, count))) if count == initial + 2)
         );
+    }
+}
+
+#[tokio::test]
+async fn concurrent_commands_fold_a_history_once_and_give_a_silent_store_up() {
+    struct Silent(AtomicU32);
+    impl ReadModel for Silent {
+        type Event = Event;
+
+        async fn checkpoint(&self, _: &str) -> Result<String, BoxError> {
+            self.0.fetch_add(1, Relaxed);
+            pending().await
+        }
+
+        async fn advance(&self, _: &str, _: &str, _: &str, _: Batch<Event>) -> Result<bool, BoxError> {
+            pending().await
+        }
+    }
+    let (test, store, folded) = (Fixture::start().await, Silent(AtomicU32::new(0)), AtomicU32::new(0));
+    test.given((0..1_000).map(|_| subscribed("c1", "s1"))).await;
+    let options = Options { request_timeout: Duration::from_secs(5), ..test.client.options().clone() };
+    let (client, cached) =
+        (Client::connect(options).await.unwrap(), Cached::new("count", 1).snapshots(&store));
+    let model = Event::select(["StudentSubscribed"]).fold_cached(cached, 0, |count, _| {
+        folded.fetch_add(1, Relaxed);
+        count + 1
+    });
+    assert_eq!(
+        join_all((0..3).map(async |_| model.state(&client, test.boundary).await.unwrap())).await,
+        [1_000; 3]
+    );
+    assert!(folded.load(Relaxed) < 2_000, "{folded:?}");
+    assert_eq!(store.0.load(Relaxed), 3);
+}
+
+#[tokio::test]
+#[should_panic(expected = "gives 1, but a plain fold 3")]
+async fn a_scenario_fails_if_the_cache_changes_a_state() {
+    let test = Fixture::start().await;
+    test.given([subscribed("c1", "s1")]).await;
+    for (step, key) in [(1, ""), (2, "2"), (3, "")] {
+        let model = Event::select(["StudentSubscribed"]).fold_cached(
+            Cached::new("count", 1).key(key),
+            0,
+            move |count, _| count + step,
+        );
+        test.when(model.decide(|_| Ok::<_, ()>(Vec::new()))).await.then_saves([]);
     }
 }

@@ -226,3 +226,24 @@ async fn each_kind_of_model_has_an_earlier_state_until_retention_removes_it() {
         assert!(refusal.as_history_removed().is_some(), "{refusal}");
     }
 }
+
+#[tokio::test]
+async fn the_result_of_an_append_gives_the_state_just_after_it() {
+    let Fixture { client, boundary, .. } = &Fixture::start().await;
+    let now = || Event::Paid { n: 1 }.encode().unwrap();
+    let later = || now().delay(Duration::from_secs(3_600));
+    let conditional = later().fire_if(query("@type=Sent"), NOTHING);
+    let (model, mut results) = (Event::select(["Paid"]).fold(0, add), Vec::new());
+    for events in
+        [vec![now(), later()], vec![later(), now(), later()], vec![conditional], vec![later()], vec![now()]]
+    {
+        results.push(client.save(SaveRequest::new(*boundary).events(events)).await.unwrap());
+    }
+    client.cancel_scheduled(*boundary, results[0].log_position.unwrap()).await.unwrap();
+    for (written, total) in results.iter().zip([1, 2, 2, 2, 3]) {
+        assert_eq!(model.state_as_of(client, boundary, written).await.unwrap(), total);
+    }
+    client.cancel_scheduled(*boundary, results[3].log_position.unwrap()).await.unwrap();
+    let refusal = model.state_as_of(client, boundary, &results[3]).await.unwrap_err();
+    assert!(refusal.to_string().contains("gone or were moved"), "{refusal}");
+}
