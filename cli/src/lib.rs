@@ -50,6 +50,8 @@ mod verify;
 
 #[cfg(fuzzing)]
 pub use append::fuzzing;
+#[doc(hidden)]
+pub use transfer::in_memory::ImportContent;
 
 use std::{ffi::OsString, process::ExitCode};
 

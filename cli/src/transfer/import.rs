@@ -273,13 +273,7 @@ pub(super) fn imported_row((key, value): (Bytes, Bytes), renamed: Option<&str>) 
 /// Waits until the boundary takes requests.
 pub(super) async fn finish(client: &Client, head: &Head, incarnation: u64) -> Result<(), CliError> {
     let name = head.definition.name.clone();
-    let request = v1::FinishImportRequest {
-        boundary: name.clone(),
-        incarnation,
-        clock_ms: head.clock_ms,
-        removed_to: head.removed_to,
-        last_event_id: head.last_event_id,
-    };
+    let request = head.finish_request(incarnation);
     let bar = waiting("waiting for this cluster's clock to reach that of the source cluster");
     loop {
         let answer = client.finish_import(request.clone()).await?;

@@ -12,6 +12,7 @@
 
 pub mod export;
 pub mod import;
+pub(crate) mod in_memory;
 mod line;
 #[cfg(feature = "orisun")]
 pub(crate) mod orisun;
@@ -49,6 +50,18 @@ pub(crate) struct Head {
     clock_ms: u64,
     last_event_id: u64,
     removed_to: Option<v1::Position>,
+}
+
+impl Head {
+    fn finish_request(&self, incarnation: u64) -> v1::FinishImportRequest {
+        v1::FinishImportRequest {
+            boundary: self.definition.name.clone(),
+            incarnation,
+            clock_ms: self.clock_ms,
+            removed_to: self.removed_to,
+            last_event_id: self.last_event_id,
+        }
+    }
 }
 
 /// Rows that travel together: an entry of the log for each batch.
