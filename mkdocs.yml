@@ -94,5 +94,6 @@ nav:
       - internals/on-disk-format.md
       - internals/testing.md
       - internals/nemeses.md
+      - internals/histories.md
       - internals/client-folders.md
       - adr/README.md

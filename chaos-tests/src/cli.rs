@@ -26,6 +26,8 @@ struct Cli {
 enum Command {
     /// Simulates clusters, each in one thread, once per seed.
     Sim(simulation::sweep::Args),
+    /// Simulates histories in which many features meet on the same events, once per seed.
+    Histories(simulation::histories::Args),
     /// Disrupts lease holders in simulated time, and checks that a lease never has two holders.
     Leases(simulation::leases::Args),
     /// Kills real processes under load, one after another.
@@ -62,6 +64,7 @@ enum Command {
 pub fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Sim(args) => simulation::sweep::main(&args),
+        Command::Histories(args) => simulation::histories::main(&args),
         Command::Leases(args) => simulation::leases::main(args),
         Command::KillLoop(args) => kill_loop::main(args),
         Command::Power(args) => power::main(args),

@@ -12,4 +12,5 @@ pub mod processes;
 #[cfg(feature = "seeded-faults")]
 mod seeded_fault;
 pub mod simulation;
+pub mod whole_history;
 pub mod workloads;

@@ -43,7 +43,8 @@ pub struct Cluster {
     pub network: Network,
     /// What happened.
     pub trace: Trace,
-    members: BTreeMap<u64, String>,
+    /// The founders. Empty: the nodes know their cluster from their directories.
+    pub(super) members: BTreeMap<u64, String>,
 }
 
 impl Cluster {

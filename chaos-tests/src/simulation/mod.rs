@@ -15,6 +15,7 @@ mod drain;
 mod duty;
 mod environment;
 mod executor;
+pub mod histories;
 pub mod leases;
 mod leftovers;
 pub mod lost_leader;

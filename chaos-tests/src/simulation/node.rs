@@ -17,7 +17,8 @@ use tidemark_node::{
     api::{Api, Parts, Readiness, limits::Limits},
     catalog,
     leader::{
-        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, features, janitor,
+        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, conditional,
+        features, janitor,
     },
     lease_holder::LeaseHolder,
     node::NodePeerHandler,
@@ -71,6 +72,10 @@ pub struct Profile {
     pub snapshot_bytes_per_second: u64,
     /// Entries that are proposed and not yet applied.
     pub entries_in_flight: usize,
+    /// Leaders decide events with a `fire_if`, which otherwise stay pending.
+    pub decides_fire_if: bool,
+    /// The nodes contend for the [`Duty`].
+    pub has_duty: bool,
 }
 
 /// How a node goes down.
@@ -153,14 +158,16 @@ impl Node {
     }
 
     /// Takes the node down, and returns the same machine with new disks.
-    #[cfg(test)]
     pub(super) fn wiped(&self) -> Self {
         self.crash(Crash::PowerLoss);
         let Inner { id, random, profile, clock, network, trace, .. } = &*self.inner;
         Self::new(*id, random.lock().random(), profile.clone(), clock.clone(), network.clone(), trace.clone())
     }
 
-    #[cfg(test)]
+    pub(super) fn engine(&self) -> ModelEngine {
+        ModelEngine::new(self.inner.model.clone())
+    }
+
     pub(super) fn disk(&self) -> &SimulatedDisk {
         &self.inner.disk
     }
@@ -264,6 +271,9 @@ impl Node {
         };
         let write_path = WritePath::start(raft.clone(), &environment, sequencer, options);
         janitor::start(raft.clone(), &environment, write_path.clone());
+        if self.inner.profile.decides_fire_if {
+            conditional::start(raft.clone(), &environment, write_path.clone());
+        }
         features::start(raft.clone(), &environment, write_path.clone());
         let router = Arc::new(Router::new(raft.clone(), environment.clone(), write_path));
         let leases =
@@ -276,7 +286,9 @@ impl Node {
             executor: executor.clone(),
             trace: self.inner.trace.clone(),
         };
-        duty.start(&leases, self.inner.random.lock().random());
+        if self.inner.profile.has_duty {
+            duty.start(&leases, self.inner.random.lock().random());
+        }
         let parts = Parts {
             raft: raft.clone(),
             router: Arc::clone(&router),
@@ -353,7 +365,7 @@ impl Node {
             group_id: 0,
             initial_members: members,
             client_address: format!("client-{}", self.inner.id),
-            engine: Arc::new(ModelEngine::new(self.inner.model.clone())),
+            engine: Arc::new(self.engine()),
             segment_bytes: profile.segment_bytes,
             log_cache_bytes: profile.log_cache_bytes,
             append_body_bytes: limits.peer_append_bytes,

@@ -440,6 +440,8 @@ pub(super) fn profile(random: &mut SmallRng) -> Profile {
         snapshot_block_bytes: 4 << 10,
         snapshot_bytes_per_second: 16 << 20,
         entries_in_flight: [1, 4, 16][random.random_range(0..3)],
+        decides_fire_if: false,
+        has_duty: true,
     }
 }
 

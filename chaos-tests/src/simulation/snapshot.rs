@@ -195,6 +195,8 @@ fn profile() -> Profile {
         snapshot_block_bytes: 1 << 10,
         snapshot_bytes_per_second: 16 << 20,
         entries_in_flight: 4,
+        decides_fire_if: false,
+        has_duty: true,
     }
 }
 

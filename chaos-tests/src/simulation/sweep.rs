@@ -23,28 +23,35 @@ use super::{
 };
 use crate::history::Archived;
 
-/// What to simulate.
+/// Which seeds run, and how.
 #[derive(clap::Args, Clone, Debug)]
-pub struct Args {
+pub(super) struct Seeds {
     /// Seeds to run, the end excluded.
     #[arg(long, value_name = "FROM..TO", value_parser = seeds, default_value = "0..100")]
     seeds: Range<u64>,
-    /// Nodes of the cluster.
-    #[arg(long, default_value_t = NODES, value_parser = clap::value_parser!(u64).range(3..=9))]
-    nodes: u64,
     /// Seeds that run at the same time, each in one thread [default: as many as there are processors].
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
+    /// A rule to break first, by its name; may be given several times.
+    #[cfg(feature = "seeded-faults")]
+    #[arg(long = "fault", value_name = "NAME", value_parser = crate::seeded_fault::parse)]
+    faults: Vec<SeededFault>,
+}
+
+/// What to simulate.
+#[derive(clap::Args, Clone, Debug)]
+pub struct Args {
+    #[command(flatten)]
+    each: Seeds,
+    /// Nodes of the cluster.
+    #[arg(long, default_value_t = NODES, value_parser = clap::value_parser!(u64).range(3..=9))]
+    nodes: u64,
     /// Gives every seed an archive, instead of one in seven.
     #[arg(long)]
     archive: bool,
     /// The same with one client instead of all workloads, which is much faster.
     #[arg(long, conflicts_with = "archive")]
     archive_alone: bool,
-    /// A rule to break first, by its name; may be given several times.
-    #[cfg(feature = "seeded-faults")]
-    #[arg(long = "fault", value_name = "NAME", value_parser = crate::seeded_fault::parse)]
-    faults: Vec<SeededFault>,
 }
 
 type Simulation = fn(u64, u64) -> Result<Run, Failure>;
@@ -102,14 +109,19 @@ impl Clean {
     }
 }
 
+fn sweep(args: &Args, tell: impl FnMut(u64, Result<Clean, Failure>)) {
+    let (run, _) = args.simulation();
+    each_seed(&args.each, |seed| run(args.nodes, seed).map(|run| Clean::of(&run)), tell);
+}
+
 /// Runs all seeds and reports their results in order.
-fn sweep(args: &Args, mut tell: impl FnMut(u64, Result<Clean, Failure>)) {
+pub(super) fn each_seed<T: Send>(args: &Seeds, run: impl Fn(u64) -> T + Sync, mut tell: impl FnMut(u64, T)) {
     let jobs = args.jobs.or_else(|| thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get);
     let next = AtomicU64::new(args.seeds.start);
     let (sender, results) = mpsc::channel();
     thread::scope(|scope| {
         for _ in 0..jobs {
-            let (sender, next) = (sender.clone(), &next);
+            let (sender, next, run) = (sender.clone(), &next, &run);
             scope.spawn(move || {
                 // They are planted on one thread each.
                 #[cfg(feature = "seeded-faults")]
@@ -119,9 +131,7 @@ fn sweep(args: &Args, mut tell: impl FnMut(u64, Result<Clean, Failure>)) {
                     if !args.seeds.contains(&seed) {
                         return;
                     }
-                    let (run, _) = args.simulation();
-                    let result = run(args.nodes, seed).map(|run| Clean::of(&run));
-                    sender.send((seed, result)).expect("the receiver lives until all threads have ended");
+                    sender.send((seed, run(seed))).expect("the receiver lives until all threads have ended");
                 }
             });
         }
@@ -178,7 +188,7 @@ pub fn main(args: &Args) -> ExitCode {
             failed += 1;
         }
     });
-    let count = args.seeds.end - args.seeds.start;
+    let count = args.each.seeds.end - args.each.seeds.start;
     println!(
         "{}: {} of {count} seeds without a violation on {nodes} nodes in {:.1} simulated hours; {} appends \
          acknowledged, {} of them conditional saves, {} conflicts, {} racers, {} unknown, {} reads, {} faults",
@@ -210,15 +220,13 @@ mod tests {
     #[test]
     fn seeds_side_by_side_have_the_traces_that_they_have_alone() {
         let run = |jobs| {
-            let args = Args {
+            let each = Seeds {
                 seeds: 1..4,
-                nodes: NODES,
                 jobs: NonZeroUsize::new(jobs),
-                archive: false,
-                archive_alone: false,
                 #[cfg(feature = "seeded-faults")]
                 faults: Vec::new(),
             };
+            let args = Args { each, nodes: NODES, archive: false, archive_alone: false };
             let mut told = Vec::new();
             sweep(&args, |seed, result| told.push((seed, result.expect("no violation"))));
             told

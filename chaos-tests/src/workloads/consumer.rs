@@ -85,7 +85,7 @@ impl Connection {
     }
 
     /// Whether the stream is gone is seen by its responses.
-    fn say(&self, item: consume_request::Item) {
+    pub(crate) fn say(&self, item: consume_request::Item) {
         let _ = self.requests.send(v1::ConsumeRequest { item: Some(item) });
     }
 }

@@ -30,7 +30,7 @@ use tokio::{sync::mpsc, time::Instant};
 pub(crate) use attempts::ATTEMPT;
 pub use consumer::Connection;
 pub(crate) use reads::{all_events, catalog, read_request};
-pub(crate) use requests::{Request, with_token};
+pub(crate) use requests::{Request, WithToken, with_token};
 
 use crate::simulation::trace::What;
 

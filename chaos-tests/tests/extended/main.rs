@@ -1,6 +1,7 @@
 //! Simulator seeds, seeded faults and the simulated disk, for `make test-rust`.
 
 mod disk;
+mod histories;
 #[cfg(feature = "seeded-faults")]
 mod relay_faults;
 #[cfg(feature = "seeded-faults")]

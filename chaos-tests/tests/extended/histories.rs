@@ -1,0 +1,81 @@
+//! Whole histories: a fixed set of seeds, and seeded faults that each rule must find.
+
+use tidemark_chaos_tests::{simulation::histories::run, whole_history::Meetings};
+
+#[test]
+fn the_rules_hold_where_each_pair_of_features_meets() {
+    let mut meetings = Meetings::default();
+    for seed in 0..100 {
+        meetings.add(&run(seed).verdict.unwrap_or_else(|failure| {
+            panic!("{failure}\nREPRODUCE: chaos histories --record --seeds {seed}..{}", seed + 1)
+        }));
+        if seed >= 20 && meetings.unmet().is_empty() {
+            return;
+        }
+    }
+    panic!("these never met: {:?}", meetings.unmet());
+}
+
+/// A restore is the only step that leaves the simulation.
+#[test]
+fn a_history_with_a_restore_and_a_snapshot_repeats() {
+    let has_both = |record: String| record.contains("Restored") && record.contains("Touched(Snapshots)");
+    let (seed, first) = (17..200)
+        .map(|seed| (seed, run(seed)))
+        .find(|(_, first)| has_both(first.record.to_string()))
+        .unwrap();
+    println!("found in seed {seed}");
+    let again = run(seed);
+    assert_eq!(first.record.to_string(), again.record.to_string());
+    assert_eq!(first.trace, again.trace);
+}
+
+#[cfg(feature = "seeded-faults")]
+mod seeded_faults {
+    use tidemark_chaos_tests::simulation::Failure;
+    use tidemark_state_machine::seeded_faults::SeededFault;
+
+    use super::run;
+
+    /// The search begins with `first`, the seed that found the fault last.
+    #[track_caller]
+    fn caught(first: u64, fault: SeededFault, rule: &str) {
+        let finds = |seed: &u64| {
+            let _planted = fault.plant();
+            matches!(run(*seed).verdict, Err(Failure::Violated(all)) if all.iter().any(|one| one.invariant == rule))
+        };
+        let seed = (first..200).chain(0..first).find(finds).expect("a seed violates the rule");
+        println!("{fault:?} is found in seed {seed}; the search began with {first}");
+        run(seed).verdict.expect("the seed is clean without the fault");
+    }
+
+    #[test]
+    fn a_preview_without_scheduled_events_announces_too_few() {
+        caught(35, SeededFault::PreviewSkipsScheduled, "losses_announced");
+    }
+
+    #[test]
+    fn a_trim_past_a_hold_loses_events() {
+        caught(0, SeededFault::TrimsPastHold, "losses_announced");
+    }
+
+    #[test]
+    fn an_erasure_that_ignores_renames_leaves_addresses() {
+        caught(6, SeededFault::ErasureIgnoresRenames, "values_confined");
+    }
+
+    #[test]
+    fn a_scrub_that_keeps_a_segment_leaves_addresses() {
+        caught(2, SeededFault::ScrubKeepsSegment, "values_confined");
+    }
+
+    #[test]
+    fn a_grant_for_any_boundary_shows_addresses() {
+        caught(1, SeededFault::RightsOfAnyBoundary, "values_confined");
+    }
+
+    #[test]
+    fn conditions_that_ignore_renames_let_an_order_be_paid_twice() {
+        caught(53, SeededFault::ConditionsIgnoreRenames, "rules_hold");
+    }
+}
