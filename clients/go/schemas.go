@@ -1,6 +1,7 @@
 package tidemark
 
 import (
+	"cmp"
 	"context"
 	"encoding"
 	"encoding/json"
@@ -20,17 +21,36 @@ type Attributed interface {
 // Declare declares a schema for the type of each value. Call it at every start: it needs the permission MANAGE only if
 // a schema is new. A field with its own MarshalJSON may have any value.
 func (c *Client) Declare(ctx context.Context, boundary string, events ...DomainEvent) ([]*v1.DeclaredSchema, error) {
-	request := &v1.DeclareSchemasRequest{Boundary: boundary, DryRun: true}
-	for _, event := range events {
-		if event == nil {
-			return nil, invalidf("Declare takes a value of each event type, not nil")
-		}
-		request.Schemas = append(request.Schemas, schemaOf(reflect.TypeOf(event)))
+	return c.declare(ctx, boundary, events, false)
+}
+
+// DeclareConfirmed is like [Client.Declare], and accepts that consumer groups miss a renamed type or field. Otherwise a
+// strict boundary refuses the rename.
+func (c *Client) DeclareConfirmed(ctx context.Context, boundary string, events ...DomainEvent) ([]*v1.DeclaredSchema, error) {
+	return c.declare(ctx, boundary, events, true)
+}
+
+func (c *Client) declare(ctx context.Context, boundary string, events []DomainEvent, confirm bool) ([]*v1.DeclaredSchema, error) {
+	if slices.Contains(events, nil) {
+		return nil, invalidf("Declare takes a value of each event type, not nil")
 	}
-	types := v1.NewEventTypesClient(c.Conn())
-	response, err := types.DeclareSchemas(ctx, request)
-	if slices.ContainsFunc(response.GetSchemas(), (*v1.DeclaredSchema).GetIsNew) {
-		response, err = types.DeclareSchemas(ctx, &v1.DeclareSchemasRequest{Boundary: boundary, Schemas: request.Schemas})
+	// The schemas that are new among unpinned are sent as earlier releases of the client have derived them.
+	send := func(dryRun bool, unpinned []*v1.DeclaredSchema) (*v1.DeclareSchemasResponse, error) {
+		request := &v1.DeclareSchemasRequest{Boundary: boundary, DryRun: dryRun, Confirm: confirm}
+		for i, event := range events {
+			request.Schemas = append(request.Schemas, schemaOf(reflect.TypeOf(event), i >= len(unpinned) || !unpinned[i].IsNew))
+		}
+		return v1.NewEventTypesClient(c.Conn()).DeclareSchemas(ctx, request)
+	}
+	response, err := send(true, nil)
+	if tried := response.GetSchemas(); slices.ContainsFunc(tried, (*v1.DeclaredSchema).GetIsNew) {
+		if response, err = send(false, nil); ReasonOf(err) == v1.Reason_PERMISSION_DENIED {
+			denied := err
+			if response, err = send(true, tried); err != nil || slices.ContainsFunc(response.Schemas, (*v1.DeclaredSchema).GetIsNew) {
+				return nil, cmp.Or(err, denied)
+			}
+			c.options.Logger.Warn("tidemark: the schemas of " + boundary + " do not check the stored form of values yet: declare them once with MANAGE")
+		}
 	}
 	for _, warning := range response.GetWarnings() {
 		c.options.Logger.Warn("tidemark: " + warning)
@@ -50,12 +70,14 @@ func (m Model[S]) Check(ctx context.Context, client *Client, boundary string) ([
 		maps.Copy(types, f.types)
 	}
 	for _, t := range types {
-		request.Schemas = append(request.Schemas, schemaOf(t))
+		request.Schemas = append(request.Schemas, schemaOf(t, false))
 	}
 	for {
-		if response, err := v1.NewEventTypesClient(client.Conn()).CheckQuery(ctx, request); err != nil || response.Complete {
+		response, err := v1.NewEventTypesClient(client.Conn()).CheckQuery(ctx, request)
+		if err != nil || response.Complete {
 			return response.GetFindings(), err
 		}
+		request.UntilPosition = response.UntilPosition
 	}
 }
 
@@ -67,24 +89,28 @@ type jsonSchema struct {
 	Items      *jsonSchema            `json:"items,omitempty"`
 	Formerly   []string               `json:"x-formerly,omitempty"`
 	Attributes []string               `json:"x-attributes,omitempty"`
+	StoredAs   keywords               `json:"x-stored-as,omitempty"`
 }
 
-func schemaOf(t reflect.Type) *v1.EventTypeSchema {
-	prototype, schema := prototypeOf(t), storedSchema(withoutPointers(t), false, nil)
+func schemaOf(t reflect.Type, isPinned bool) *v1.EventTypeSchema {
+	prototype, schema := prototypeOf(t), storedSchema(withoutPointers(t), false, isPinned, nil)
 	if renamed, ok := prototype.(Renamed); ok {
 		schema.Formerly = renamed.FormerTypes()
 	}
 	if attributed, ok := prototype.(Attributed); ok {
 		schema.Attributes = slices.Sorted(slices.Values(attributed.AttributeNames()))
 	}
-	text, _ := marshalJSON(schema) // It has only strings.
+	text, _ := marshalJSON(schema) // It has only strings and finite numbers.
 	return &v1.EventTypeSchema{EventType: prototype.EventType(), Schema: string(text)}
 }
 
 // storedSchema allows any value where a type contains itself.
-func storedSchema(declared reflect.Type, isQuoted bool, parents []reflect.Type) *jsonSchema {
+func storedSchema(declared reflect.Type, isQuoted, isPinned bool, parents []reflect.Type) *jsonSchema {
 	t, schema := withoutPointers(declared), &jsonSchema{}
 	name := storedType(t, isQuoted)
+	if isPinned {
+		schema.StoredAs = pinOf(t, name, parents)
+	}
 	if name == "" || slices.Contains(parents, t) {
 		return schema
 	}
@@ -94,9 +120,9 @@ func storedSchema(declared reflect.Type, isQuoted bool, parents []reflect.Type) 
 	parents = append(slices.Clip(parents), t)
 	switch {
 	case name == "array":
-		schema.Items = storedSchema(t.Elem(), false, parents)
+		schema.Items = storedSchema(t.Elem(), false, isPinned, parents)
 	case name == "object" && t.Kind() == reflect.Map:
-		schema.Additional = storedSchema(t.Elem(), false, parents)
+		schema.Additional = storedSchema(t.Elem(), false, isPinned, parents)
 	case name == "object":
 		s := shapeOf(t)
 		fields := s.fields
@@ -105,7 +131,7 @@ func storedSchema(declared reflect.Type, isQuoted bool, parents []reflect.Type) 
 		}
 		schema.Properties = map[string]*jsonSchema{}
 		for _, field := range fields {
-			property := storedSchema(t.FieldByIndex(field.index).Type, field.isQuoted, parents)
+			property := storedSchema(t.FieldByIndex(field.index).Type, field.isQuoted, isPinned, parents)
 			property.Formerly, schema.Properties[field.name] = field.formerNames, property
 			// An UnmarshalJSON may set defaults.
 			if field.isRequired && s.plain == nil {

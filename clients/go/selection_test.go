@@ -16,6 +16,7 @@ import (
 	"tidemark"
 	"tidemark/internal/testkit"
 	"tidemark/tidemarktest"
+	v1 "tidemark/v1"
 )
 
 var comparisons = map[string]func(tidemark.Key, any) tidemark.Query{
@@ -252,7 +253,7 @@ func TestASelectionIsRefusedOrMatchesExactlyTheEventsWhoseDecodedValueSatisfiesI
 	}
 	names := slices.Sorted(maps.Keys(tripFields))
 	const rounds = 300
-	refused := 0
+	strict, refused := tidemarktest.New(t).Strict(trip{}), 0
 	for range rounds {
 		selection, wanted, said := trips, make([]int, len(all)), ""
 		for i := range wanted {
@@ -273,10 +274,17 @@ func TestASelectionIsRefusedOrMatchesExactlyTheEventsWhoseDecodedValueSatisfiesI
 			wanted = slices.DeleteFunc(wanted, func(i int) bool { return satisfies(operator, tripFields[name](decoded[i]), values[0]) == isNegated })
 			said += fmt.Sprintf("[%s %s %#v, negated: %t]", name, operator, values[0], isNegated)
 		}
-		if _, err := selection.Query().Proto(); err != nil {
+		query, err := selection.Query().Proto()
+		if err != nil {
 			refused++
-		} else if got := matches(t, f, all, selection.Query()); !slices.Equal(got, wanted) {
+			continue
+		}
+		if got := matches(t, f, all, selection.Query()); !slices.Equal(got, wanted) {
 			t.Errorf("%s matches %v, want %v", said, got, wanted)
+		}
+		request := &v1.ExplainQueryRequest{Boundary: strict.Boundary, Query: query}
+		if why := testkit.Must(v1.NewEventStoreClient(strict.Client.Conn()).ExplainQuery(t.Context(), request)).SchemaWarning; why != "" {
+			t.Errorf("a strict boundary would refuse %s: %s", said, why)
 		}
 	}
 	if refused > rounds/3 {

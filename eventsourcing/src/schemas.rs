@@ -2,15 +2,19 @@
 //!
 //! The enum derives [`JsonSchema`]. A field with a serializer of its own names the stored type with `#[schemars(with = "…")]`.
 
+mod forms;
+
 use std::borrow::Cow;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, generate::SchemaSettings, json_schema};
 use serde_json::{Map, Value, json};
 use tidemark_client::{ApiError, Client, Error, v1};
 
+use self::forms::STORED_AS;
 use crate::{
     DomainEvent, Exact, Timestamp,
     names::{Expected, expected},
+    selection::sample::Codec,
     variants::REPRESENTATION,
 };
 
@@ -24,15 +28,48 @@ pub async fn declare<E: DomainEvent + JsonSchema>(
     boundary: &str,
     attributes: &[&str],
 ) -> Result<Vec<v1::DeclaredSchema>, Error> {
-    let request = v1::DeclareSchemasRequest {
-        boundary: boundary.to_owned(),
-        schemas: derive::<E>(attributes)?,
-        dry_run: true,
-        ..Default::default()
-    };
+    send(client, boundary, derive::<E>(attributes)?, false).await
+}
+
+/// As [`declare`], and accepts that consumer groups miss a renamed type or field. Otherwise a strict boundary refuses the rename.
+///
+/// # Errors
+/// As [`Client::declare_schemas`].
+pub async fn declare_confirmed<E: DomainEvent + JsonSchema>(
+    client: &Client,
+    boundary: &str,
+    attributes: &[&str],
+) -> Result<Vec<v1::DeclaredSchema>, Error> {
+    send(client, boundary, derive::<E>(attributes)?, true).await
+}
+
+async fn send(
+    client: &Client,
+    boundary: &str,
+    schemas: Vec<v1::EventTypeSchema>,
+    confirm: bool,
+) -> Result<Vec<v1::DeclaredSchema>, Error> {
+    let mut request =
+        v1::DeclareSchemasRequest { boundary: boundary.to_owned(), schemas, dry_run: true, confirm };
+    let has_new = |response: &v1::DeclareSchemasResponse| response.schemas.iter().any(|schema| schema.is_new);
     let mut response = client.declare_schemas(request.clone()).await?;
-    if response.schemas.iter().any(|schema| schema.is_new) {
-        response = client.declare_schemas(v1::DeclareSchemasRequest { dry_run: false, ..request }).await?;
+    if has_new(&response) {
+        match client.declare_schemas(v1::DeclareSchemasRequest { dry_run: false, ..request.clone() }).await {
+            Err(denied @ Error::Api(ApiError::PermissionDenied { .. })) => {
+                for (new, _) in
+                    request.schemas.iter_mut().zip(&response.schemas).filter(|(_, tried)| tried.is_new)
+                {
+                    new.schema = forms::unpinned(new.schema.parse().unwrap_or_default()).to_string();
+                }
+                response = Some(client.declare_schemas(request).await?)
+                    .filter(|earlier| !has_new(earlier))
+                    .ok_or(denied)?;
+                tracing::warn!(
+                    "the schemas of {boundary} do not check the stored form of values yet: declare them once with MANAGE"
+                );
+            }
+            declared => response = declared?,
+        }
     }
     response.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     Ok(response.schemas)
@@ -77,7 +114,7 @@ fn derive<E: DomainEvent + JsonSchema>(attributes: &[&str]) -> Result<Vec<v1::Ev
         return Err(ApiError::invalid("schemas", REPRESENTATION));
     }
     let schemas = variants.into_iter().map(|(name, data)| {
-        let mut schema = stored(data, &[], &|keys| expected::<E>(name, keys).unwrap_or_default());
+        let mut schema = stored(data, &[], &Codec::of::<E>(name));
         let former = E::RENAMED.iter().filter(|(_, current)| *current == name).map(|(former, _)| *former);
         add_names(&mut schema, "x-formerly", former);
         add_names(&mut schema, "x-attributes", attributes.iter().copied());
@@ -86,10 +123,10 @@ fn derive<E: DomainEvent + JsonSchema>(attributes: &[&str]) -> Result<Vec<v1::Ev
     Ok(schemas.collect())
 }
 
-/// Keeps names, JSON types and enums, so that a changed comment or a random default makes no new schema. Adds serde's aliases.
-fn stored(schema: &Value, keys: &[String], expected: &dyn Fn(&[String]) -> Expected) -> Value {
-    let below = |key: &str, schema| stored(schema, &[keys, &[key.to_owned()]].concat(), expected);
-    let (mut kept, names) = (Map::new(), expected(keys));
+/// Keeps names, JSON types, enums and stored forms, so that a changed comment or a random default makes no new schema. Adds serde's aliases.
+fn stored(schema: &Value, keys: &[String], codec: &Codec<'_>) -> Value {
+    let below = |key: &str, schema| stored(schema, &[keys, &[key.to_owned()]].concat(), codec);
+    let (mut kept, names) = (Map::new(), codec.expected(keys));
     for (keyword, value) in schema.as_object().into_iter().flatten() {
         let (keyword, value) = match (&**keyword, value) {
             ("type" | "required", _) => (&**keyword, value.clone()),
@@ -101,9 +138,9 @@ fn stored(schema: &Value, keys: &[String], expected: &dyn Fn(&[String]) -> Expec
             }
             ("anyOf" | "oneOf" | "allOf" | "prefixItems", Value::Array(parts)) => (
                 if keyword == "oneOf" { "anyOf" } else { keyword },
-                parts.iter().map(|part| stored(part, keys, expected)).collect(),
+                parts.iter().map(|part| stored(part, keys, codec)).collect(),
             ),
-            ("items", _) => ("items", stored(value, keys, expected)),
+            ("items", _) => ("items", stored(value, keys, codec)),
             ("additionalProperties", _) if *value != json!(false) => {
                 ("additionalProperties", below("", value))
             }
@@ -128,6 +165,26 @@ fn stored(schema: &Value, keys: &[String], expected: &dyn Fn(&[String]) -> Expec
         };
         kept.insert(keyword.to_owned(), value);
     }
+    let mut form = forms::of_scalar(schema, keys, codec);
+    if schema["minItems"].is_number() && schema["minItems"] == schema["maxItems"] {
+        form = json!({"minItems": schema["minItems"], "maxItems": schema["maxItems"]});
+    } else if schema["additionalProperties"] == false {
+        let patterns = Vec::from_iter(schema["patternProperties"].as_object().into_iter().flatten());
+        match (&patterns[..], kept.get("properties").and_then(Value::as_object)) {
+            ([(pattern, values)], None) if [r"^\d+$", r"^-?\d+$"].contains(&pattern.as_str()) => {
+                let sign = if pattern.contains('-') { "-?" } else { "" };
+                form["propertyNames"]["pattern"] = json!(format!(r"^(0|{sign}[1-9]\d*)$"));
+                form["additionalProperties"] = below("1", values);
+            }
+            ([], Some(fields)) => {
+                let former = fields.values().filter_map(|field| field["x-formerly"].as_array()).flatten();
+                form["propertyNames"]["enum"] =
+                    fields.keys().map(|key| json!(key)).chain(former.cloned()).collect();
+            }
+            _ => {}
+        }
+    }
+    kept.extend((!form.is_null()).then(|| (STORED_AS.to_owned(), form)));
     kept.into()
 }
 
@@ -162,6 +219,6 @@ impl JsonSchema for Timestamp {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({"type": "string", "format": "date-time"})
+        json_schema!({"type": "string", "format": "date-time", "x-stored-as": {"format": "date-time"}})
     }
 }

@@ -2,7 +2,7 @@
 
 mod field;
 mod operand;
-mod sample;
+pub(crate) mod sample;
 mod translation;
 
 use std::{collections::BTreeMap, marker::PhantomData, sync::Arc};

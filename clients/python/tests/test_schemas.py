@@ -1,5 +1,7 @@
-from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
+import json
+from contextlib import suppress
+from dataclasses import dataclass, field, make_dataclass
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag
 from typing import Annotated, Any, Literal
@@ -8,7 +10,10 @@ from uuid import UUID, uuid4
 import pydantic
 import pytest
 
-from tidemark_client import ApiError, Formerly, NewEvent, select, stored_as, tag, v1
+from tidemark_client import ApiError, DecodeError, Event, Formerly, NewEvent, new_event, select, stored_as, tag, v1
+from tidemark_client._json import from_json
+from tidemark_client._schemas import _message
+from tidemark_client._stored_forms import unpinned
 
 
 @dataclass
@@ -93,3 +98,71 @@ def test_a_retired_schema_is_warned_of(client, boundary, caplog):
     client.call("EventTypes.RetireSchema", v1.RetireSchemaRequest(boundary=boundary, event_type="Mixed", number=1))
     assert client.declare(boundary, Mixed)[0].retired
     assert "schema 1 of Mixed" in caplog.text
+
+
+class Closed(pydantic.BaseModel, extra="forbid"):
+    n: int
+
+
+HINTS = [int, float, Decimal, datetime, date, time, timedelta, UUID, Literal[1, 2], datetime | None, list[datetime]]
+HINTS += [tuple[int, int] | None, tuple[int], dict[int, int], dict[date, int], dict[str, datetime], dict, Closed]
+LIMITED = [Annotated[int, pydantic.Field(gt=0, le=255)], Annotated[str, pydantic.Field(min_length=1, max_length=2)]]
+
+
+@pytest.mark.parametrize(
+    "cls",
+    [make_dataclass("Held", [("value", hint)]) for hint in HINTS]
+    + [pydantic.create_model("Held", value=(hint, ...)) for hint in [int, bytes, datetime, timedelta, *LIMITED]],
+    ids=lambda cls: str(cls.__annotations__["value"]),
+)
+def test_what_fits_is_decoded_unchanged_and_what_is_written_fits(tidemark, typed_vectors, cls):
+    """A time with three decimals once fitted, and no comparison found it. The schema of then must not excuse it."""
+    client, boundary = tidemark.client, tidemark.boundary
+    earlier = v1.EventTypeSchema(event_type="Held", schema=json.dumps(unpinned(json.loads(_message(cls, []).schema))))
+    client.call("EventTypes.DeclareSchemas", v1.DeclareSchemasRequest(boundary=boundary, schemas=[earlier]))
+    tidemark.strict(cls)
+
+    def fitting(texts):
+        events = [v1.EventToSave(event_id="1", event_type="Held", data=text) for text in texts]
+        response = client.call("EventTypes.ValidateEvents", v1.ValidateEventsRequest(boundary=boundary, events=events))
+        return set(texts) - {texts[one.index] for one in response.refused}
+
+    given, written = [f'{{"value":{form}}}'.encode() for form in typed_vectors["forms"]], {}
+    for text in given:
+        with suppress(DecodeError, TypeError, ValueError):
+            written[text] = new_event(select(cls).decode(Event("Held", text))).data
+    assert fitting(list(written.values())) == set(written.values())
+    for text in fitting(given):
+        assert text in written
+        assert cls.__annotations__["value"] is float or from_json(written[text]) == from_json(text)
+
+
+def test_an_older_schema_excuses_neither_a_new_field_nor_its_former_name(tidemark):
+    first = make_dataclass("Booked", [("room", str)])
+    second = make_dataclass("Booked", [("room", str), ("currency", Annotated[str, Formerly("unit")], "EUR")])
+    tidemark.strict(first).strict(second).given(first("a"), second("a"))
+    for name in "currency", "unit":
+        with pytest.raises(ApiError, match=f"/{name} is not a string"):
+            tidemark.given(NewEvent("Booked", {"room": "a", name: 978}))
+
+
+def test_a_later_release_may_widen_a_field(tidemark):
+    first, second = (make_dataclass("Booked", [("guests", hint)]) for hint in (int, Decimal))
+    tidemark.strict(first).strict(second).given(first(1), second(Decimal("1.5")))
+
+
+def test_selections_of_types_that_differ_pass(tidemark):
+    @dataclass
+    class Spent:
+        account: str
+        kind: Literal["b"]
+
+    tidemark.strict(Earned, Mixed, Spent).given(Spent("a", "b"), Earned("a", Decimal(1), "EUR"))
+    for events in [
+        select(Earned, Spent).where(lambda e: e.account == "a"),
+        select(Mixed, Spent).where(lambda e: e.kind != "b"),
+        select(Mixed, Spent).where(tag("kind").eq("b") & tag("account").eq("a")),
+        select(Mixed).where(lambda e: e.at >= date(2026, 1, 1)).where(tag("pair").eq(1)),
+    ]:
+        models = events.latest() + events.fold(0, lambda count, _: count + 1)
+        assert tidemark.client.execute(tidemark.boundary, models.decide(lambda *_: Mixed())).written

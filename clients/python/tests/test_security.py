@@ -1,7 +1,10 @@
 """TLS and credentials, against a node that enforces access."""
 
+import json
 import os
 import shutil
+from dataclasses import make_dataclass
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -120,3 +123,18 @@ def test_a_password_does_not_leave_the_machine_in_plain_text():
     with pytest.raises(ValueError, match="in plain text"):
         client.call("Access.LogIn", v1.LogInRequest(user="anna", password="a secret"))
     client.close()
+
+
+def test_an_upgraded_client_starts_without_manage_unless_its_types_have_changed(secrets, caplog):
+    fields = [("at", datetime), ("pair", tuple[int, int] | None)]
+    earlier = {"type": "object", "properties": {"at": {"type": "string"}, "pair": {}}, "required": ["at", "pair"]}
+    schemas = [v1.EventTypeSchema(event_type="Booked", schema=json.dumps(earlier))]
+    current = make_dataclass("Moved", fields)
+    with connect(secrets, Credentials.token_file(secrets / "admin.token")) as admin:
+        admin.call("EventTypes.DeclareSchemas", v1.DeclareSchemasRequest(boundary="shop", schemas=schemas))
+        admin.declare("shop", current)
+    with connect(secrets, Credentials.token_file(secrets / "anna.token")) as client:
+        assert [one.is_new for one in client.declare("shop", make_dataclass("Booked", fields), current)] == [False] * 2
+        with pytest.raises(tm.ApiError, match="MANAGE"):
+            client.declare("shop", make_dataclass("Booked", fields[:1]))
+    assert caplog.text.count("declare them once with MANAGE") == 1

@@ -14,7 +14,7 @@ import pydantic
 import pytest
 from pydantic import AfterValidator, AliasChoices, BeforeValidator, Field, PlainSerializer
 
-from tidemark_client import DecodeError, Event, Formerly, NewEvent, event_type, new_event, select, stored_as, tag
+from tidemark_client import DecodeError, Event, Formerly, NewEvent, event_type, new_event, select, stored_as, tag, v1
 from tidemark_client._json import from_json, to_json
 from tidemark_client._query import query_message
 
@@ -168,7 +168,7 @@ def matches(client, boundary, selection):
 
 
 @pytest.mark.parametrize("cls", VALUES)
-def test_a_selection_is_refused_or_exact(client, boundary, cls):
+def test_a_selection_is_refused_or_exact(client, boundary, tidemark, cls):
     draw, values, events = random.Random(1), VALUES[cls], {}
     while len(events) < 80:
         fields = {name: draw.choice(some) for name, some in values.items() if "." not in name}
@@ -180,7 +180,7 @@ def test_a_selection_is_refused_or_exact(client, boundary, cls):
         except DecodeError:
             continue
     client.save(boundary, [event for event, _ in events.values()])
-    accepted = 0
+    strict, accepted = tidemark.strict(cls), 0
     for number in range(120):
         condition, holds = condition_of(values, draw)
         try:
@@ -190,6 +190,8 @@ def test_a_selection_is_refused_or_exact(client, boundary, cls):
         accepted += 1
         expected = [int(id) for id, (_, decoded) in events.items() if holds(decoded)]
         assert matches(client, boundary, selection) == expected, (number, selection)
+        request = v1.ExplainQueryRequest(boundary=strict.boundary, query=query_message(selection))
+        assert not strict.client.call("EventStore.ExplainQuery", request).schema_warning, (number, selection)
     assert accepted > 80
 
 

@@ -3,6 +3,7 @@
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Event } from "./events.js";
 import { parseExact } from "./exact.js";
+import { jsonOf } from "./json.js";
 import { listed, storedSchema } from "./json-schema.js";
 import { pathOf } from "./probe.js";
 import { jsonSchemaAt, objectsOf } from "./schema-parts.js";
@@ -13,28 +14,54 @@ import type { Versions } from "./typed.js";
 /** The event types and fields that this process has warned of. */
 const warned = new Set<string>();
 
+interface Rename {
+  parent: string[];
+  key: string;
+  /** The stored name, and then the former ones. */
+  names: [string, ...string[]];
+}
+
 export class Codec {
+  readonly storedType: string;
   readonly #upcast: Versions["upcast"];
   readonly #formerTypes: readonly string[];
   /** Parents come before their fields. */
-  readonly #renames: { parent: string[]; key: string; former: readonly string[] }[];
+  readonly #renames: Rename[];
   readonly #fields = new Map<string, StoredField[]>();
 
   constructor(
     readonly type: string,
     private readonly schema: StandardSchemaV1<unknown, object>,
-    { upcast, formerly = [], formerFields = {} }: Versions,
+    { upcast, storedAs = type, storedFields = {}, formerly = [], formerFields = {} }: Versions,
   ) {
+    this.storedType = storedAs;
     this.#upcast = upcast;
     this.#formerTypes = [formerly].flat();
-    this.#renames = Object.entries(formerFields)
-      .map(([path, former = []]) => ({
-        parent: path.split(".").slice(0, -1),
-        key: path.replace(/.*\./, ""),
-        former: [former].flat(),
-      }))
+    this.#renames = Object.keys({ ...formerFields, ...storedFields })
+      .map((path): Rename => {
+        const [parent, key] = [path.split(".").slice(0, -1), path.replace(/.*\./, "")];
+        return { parent, key, names: [storedFields[path] ?? key, ...[formerFields[path] ?? []].flat()] };
+      })
       .sort((one, other) => one.parent.length - other.parent.length);
-    for (const rename of this.#renames) this.#checkRename(rename.parent, rename.key, rename.former);
+    for (const rename of this.#renames) this.#checkRename(rename);
+  }
+
+  /** Gives the fields their stored names. */
+  write(json: string): string {
+    const moved = this.#renames.filter(({ key, names }) => names[0] !== key).reverse();
+    if (moved.length === 0) return json;
+    const data = Object(parseExact(json));
+    for (const { parent, key, names } of moved) {
+      for (const object of valuesAt(data, parent).filter(isObject)) {
+        // In the same order, so that an append that another release repeats has the same bytes.
+        for (const [name, value] of Object.entries(object)) {
+          if (name === names[0]) throw new TypeError(`${key} is stored as ${name}, so ${this.type} cannot have both`);
+          delete object[name];
+          object[name === key ? names[0] : name] = value;
+        }
+      }
+    }
+    return jsonOf(data, true);
   }
 
   /** `compared` are the paths whose JSON type is checked. */
@@ -42,8 +69,8 @@ export class Codec {
     const stored = parseExact(event.text()) as Record<string, unknown>;
     for (const path of compared) this.#checkKind(event, stored, path);
     const data = this.#upcast ? this.#upcast(stored, event) : stored;
-    for (const { parent, key, former } of this.#renames) {
-      for (const object of valuesAt(data, parent).filter(isObject)) rename(object, key, former);
+    for (const { parent, key, names } of this.#renames) {
+      for (const object of valuesAt(data, parent).filter(isObject)) rename(object, key, names);
     }
     return validate(this.schema, data);
   }
@@ -52,16 +79,16 @@ export class Codec {
   schemaMessage(attributes: readonly string[]): { eventType: string; schema: string } | undefined {
     const root = jsonSchemaAt(this.schema, []);
     const names = { "x-formerly": listed(this.#formerTypes), "x-attributes": listed(attributes) };
-    return root && { eventType: this.type, schema: JSON.stringify({ ...storedSchema(root, this), ...names }) };
+    return root && { eventType: this.storedType, schema: JSON.stringify({ ...storedSchema(root, this), ...names }) };
   }
 
-  readonly formerNames = (path: string): readonly string[] =>
-    this.#renames.find(({ parent, key }) => [...parent, key].join(".") === path)?.former ?? [];
+  readonly namesOf = (path: string, key: string): Rename["names"] =>
+    this.#renames.find((one) => [...one.parent, one.key].join(".") === path)?.names ?? [key];
 
   readonly fieldsOf = (path: string): StoredField[] => {
     let fields = this.#fields.get(path);
     if (!fields) {
-      fields = storedFields(this.schema, keysOf(this.schema, path), this.formerNames);
+      fields = storedFields(this.schema, keysOf(this.schema, path), this.namesOf);
       this.#fields.set(path, fields);
     }
     return fields;
@@ -85,22 +112,23 @@ export class Codec {
     }
   }
 
-  #checkRename(parent: string[], key: string, former: readonly string[]): void {
+  #checkRename({ parent, key, names }: Rename): void {
     let objects = objectsOf(this.schema);
     for (const step of parent)
       objects = objects?.flatMap(({ fields }) => (fields[step] && objectsOf(fields[step])) ?? []);
     if (!objects?.length) return;
     const has = (name: string) => objects.some(({ fields }) => Object.hasOwn(fields, name));
     if (!has(key)) throw new TypeError(`${this.type} has no field ${key}: write formerFields: { current: ["former"] }`);
-    const clash = former.find(has);
+    const clash = (names[0] === key ? names.slice(1) : names.filter((name) => name !== key)).find(has);
     if (clash) throw new TypeError(`${this.type} has a field ${clash}, so that cannot be a former name: use an upcast`);
   }
 }
 
-function rename(object: Record<string, unknown>, key: string, former: readonly string[]): void {
-  const present = [key, ...former].filter((name) => Object.hasOwn(object, name));
+function rename(object: Record<string, unknown>, key: string, names: readonly string[]): void {
+  const present = names.filter((name) => Object.hasOwn(object, name));
   const chosen = present.find((name) => hasValue(object[name])) ?? present[0];
   if (chosen !== undefined) object[key] = object[chosen];
+  else delete object[key];
   for (const name of present) if (name !== key) delete object[name];
 }
 

@@ -1,10 +1,12 @@
 // Declares event types to a boundary, and compares models with the stored events.
 
 import type { Client } from "./client.js";
+import { ApiError } from "./errors.js";
 import { Model } from "./model.js";
 import type { CallOptions } from "./options.js";
 import { type QueryLike, queryMessage } from "./query.js";
 import { Selection } from "./selection.js";
+import { unpinned } from "./stored-forms.js";
 import type { Events, Schemas } from "./typed.js";
 import * as v1 from "./v1/index.js";
 
@@ -12,13 +14,15 @@ import * as v1 from "./v1/index.js";
 export interface DeclareOptions extends CallOptions {
   /** The attributes that the events may have. */
   attributes?: readonly string[];
+  /** Accepts that consumer groups miss a renamed type or field. Otherwise a strict boundary refuses the rename. */
+  confirm?: boolean;
 }
 
 export async function declareEvents<S extends Schemas>(
   client: Client,
   boundary: string,
   events: Events<S>,
-  { attributes = [], ...options }: DeclareOptions,
+  { attributes = [], confirm = false, ...options }: DeclareOptions,
 ): Promise<v1.DeclaredSchema[]> {
   const { codecs } = events.select().latest();
   const schemas = [...new Set(codecs)].map((codec) => {
@@ -29,9 +33,21 @@ export async function declareEvents<S extends Schemas>(
     );
   });
   const send = (dryRun: boolean) =>
-    client.call(v1.EventTypes.method.declareSchemas, { boundary, schemas, dryRun }, options);
+    client.call(v1.EventTypes.method.declareSchemas, { boundary, schemas, dryRun, confirm }, options);
   let response = await send(true);
-  if (response.schemas.some(({ isNew }) => isNew)) response = await send(false);
+  const hasNew = () => response.schemas.some(({ isNew }) => isNew);
+  try {
+    if (hasNew()) response = await send(false);
+  } catch (error) {
+    if (!(error instanceof ApiError && error.reason === "PERMISSION_DENIED")) throw error;
+    for (const [at, one] of schemas.entries())
+      if (response.schemas[at]?.isNew) one.schema = unpinned(JSON.parse(one.schema));
+    response = await send(true);
+    if (hasNew()) throw error;
+    response.warnings.push(
+      `the schemas of ${boundary} do not check the stored form of values yet: declare them once with MANAGE`,
+    );
+  }
   for (const warning of response.warnings) console.warn(`tidemark: ${warning}`);
   return response.schemas;
 }
@@ -49,7 +65,12 @@ export async function checkModels(
     const schemas = [...new Set(codecs)].flatMap((codec) => codec.schemaMessage([]) ?? []);
     const request = { boundary, query: queryMessage(query), schemas };
     let response: v1.CheckQueryResponse | undefined;
-    while (!response?.complete) response = await client.call(v1.EventTypes.method.checkQuery, request, options);
+    while (!response?.complete)
+      response = await client.call(
+        v1.EventTypes.method.checkQuery,
+        { ...request, untilPosition: response?.untilPosition },
+        options,
+      );
     for (const finding of response.findings) findings.set(finding.message, finding);
   }
   return [...findings.values()];

@@ -21,7 +21,9 @@ export class NeverMatches extends Untranslatable {}
 export type Vacant = unknown[] | "fresh" | "varying" | "unknown";
 
 export interface Step {
-  /** The current name, and then the former ones. */
+  /** Its name in the schema. */
+  key: string;
+  /** The stored name, and then the former ones. */
   names: readonly string[];
   probe: Probe;
   isInArray: boolean;
@@ -42,7 +44,7 @@ export class StoredField {
   readonly isUnstable: boolean;
   /** All places where it may be stored. */
   readonly storedKeys: string[][];
-  private readonly leaf: Probe;
+  readonly leaf: Probe;
 
   constructor(readonly steps: readonly Step[]) {
     this.leaf = (steps.at(-1) as Step).probe;
@@ -86,7 +88,7 @@ export class StoredField {
 
   private vacantAt(depth: number, stored: undefined | null): Vacant[] {
     const { probe } = this.steps[depth] as Step;
-    const below = this.steps.slice(depth + 1).map(({ names }) => names[0] as string);
+    const below = this.steps.slice(depth + 1).map(({ key }) => key);
     const vacantOf = (reading: Reading, again: Reading): Vacant | undefined => {
       if (typeof reading === "string") return reading === "unknown" ? reading : undefined;
       const [values, others] = [reading, again].map((one) => valuesAt(Object(one).value, below).flatMap(savedForms));
@@ -114,11 +116,15 @@ export function keysOf(schema: Schema | undefined, path: string): string[] {
 }
 
 /** There are several if a union of objects lies on the way, and none if the schema has no such field. */
-export function storedFields(schema: Schema, keys: string[], formerNames: (path: string) => readonly string[]) {
+export function storedFields(
+  schema: Schema,
+  keys: string[],
+  namesOf: (path: string, key: string) => readonly string[],
+) {
   function chains(owner: Probe | undefined, depth: number, wasInArray: boolean): Step[][] {
     const key = keys[depth];
     if (key === undefined) return [[]];
-    const names = [key, ...formerNames(keys.slice(0, depth + 1).join("."))];
+    const names = namesOf(keys.slice(0, depth + 1).join("."), key);
     const within = owner?.schema ?? schema;
     const objects = owner?.keys.length ? undefined : objectsOf(within);
     const children = objects?.flatMap(({ schema, fields, isInArray }) => {
@@ -128,7 +134,7 @@ export function storedFields(schema: Schema, keys: string[], formerNames: (path:
       return others ? { probe: new Probe(others, [], { schema, key }), isInArray } : [];
     });
     return (children ?? [hiddenChild(within, owner?.keys ?? [], key)]).flatMap(({ probe, isInArray }) => {
-      const step = { names, probe, isInArray: wasInArray || isInArray };
+      const step = { key, names, probe, isInArray: wasInArray || isInArray };
       return chains(probe, depth + 1, step.isInArray).map((rest) => [step, ...rest]);
     });
   }

@@ -31,8 +31,12 @@ export interface EncodedEvent extends NewEvent {
 /** As in {@link NewEvent}. */
 export type EventOptions = Omit<NewEvent, "type" | "data" | "contentType">;
 
-/** How the old versions of one event type are read. */
+/** How one event type is stored, and how its old versions are read. */
 export interface Versions<Field extends string = string> {
+  /** Its stored name, if that is not its name in the code. */
+  storedAs?: string;
+  /** The stored names of fields, where those are not their names in the code: `{ customer: "client" }`. */
+  storedFields?: { [Name in Field]?: string };
   /** Its former names, which `select` also finds. */
   formerly?: readonly string[];
   /**
@@ -46,7 +50,9 @@ export interface Versions<Field extends string = string> {
 
 /** The event types of an application; {@link defineEvents} makes them. */
 export class Events<S extends Schemas> {
+  /** By each stored type. */
   readonly #codecs = new Map<string, Codec>();
+  readonly #writers = new Map<string, Codec>();
 
   /** @internal */
   constructor(
@@ -55,7 +61,8 @@ export class Events<S extends Schemas> {
   ) {
     for (const type of Object.keys({ ...schemas, ...versions })) {
       const codec = new Codec(type, this.#schemaOf(type), versions[type] ?? {});
-      for (const name of [type, versions[type]?.formerly ?? []].flat()) {
+      this.#writers.set(type, codec);
+      for (const name of [codec.storedType, versions[type]?.formerly ?? []].flat()) {
         if (this.#codecs.has(name)) throw new TypeError(`two event types are stored as ${name}: rename one`);
         this.#codecs.set(name, codec);
       }
@@ -73,7 +80,7 @@ export class Events<S extends Schemas> {
     options?: EventOptions,
   ): EncodedEvent {
     const json = this.#encode(type, data);
-    if (typeof json === "string") return { ...options, type, data: json };
+    if (typeof json === "string") return this.#stored(type, json, options);
     json.catch(() => {});
     throw new TypeError(`the schema of ${type} is asynchronous or has thrown: use createAsync()`);
   }
@@ -84,7 +91,7 @@ export class Events<S extends Schemas> {
     data: StandardSchemaV1.InferOutput<S[T]>,
     options?: EventOptions,
   ): Promise<EncodedEvent> {
-    return { ...options, type, data: await this.#encode(type, data) };
+    return this.#stored(type, await this.#encode(type, data), options);
   }
 
   /** The events of these types, or of all. */
@@ -98,6 +105,11 @@ export class Events<S extends Schemas> {
     const schema = this.schemas[type];
     if (schema?.["~standard"]) return schema;
     throw new TypeError(`the event type ${type} has no Standard Schema: add one to defineEvents()`);
+  }
+
+  #stored(type: string, json: string, options?: EventOptions): EncodedEvent {
+    const codec = this.#writers.get(type) as Codec;
+    return { ...options, type: codec.storedType, data: codec.write(json) };
   }
 
   #encode(type: string, data: object): string | Promise<string> {

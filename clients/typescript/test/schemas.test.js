@@ -7,7 +7,7 @@ import * as tm from "tidemark-client";
 import { fixture } from "tidemark-client/testing";
 import * as v from "valibot";
 import { z } from "zod";
-import { typedVectors } from "./support.js";
+import { typedVectors, warningsOf } from "./support.js";
 
 const Line = z.object({
   sku: z.string(),
@@ -87,4 +87,110 @@ test("what is stored fits, and the schema is the same at every start", async (t)
     .thenThrows(/did you mean Paid/);
   assert.equal((await client.declare(boundary, events))[0].isNew, false);
   await assert.rejects(client.declare(boundary, tm.defineEvents({ Bare: v.object({}) })), /toStandardJsonSchema/);
+});
+
+test("what fits is decoded unchanged, and what is written fits", async (t) => {
+  const time = z.coerce.date();
+  const values = [
+    ...[z.int(), z.number(), z.int().positive().max(255), z.coerce.bigint(), z.transform(tm.toDecimal).optional()],
+    ...[time, time.optional(), time.nullable(), z.array(time), z.record(z.string(), time), z.literal("ab").or(time)],
+    ...[z.iso.datetime().transform((text) => new Date(text)), z.iso.date(), z.uuid(), z.string().min(1).max(2)],
+    ...[z.tuple([z.int(), z.string()]), z.record(z.iso.date(), z.int()), z.strictObject({ n: z.int() })],
+  ];
+  const events = tm.defineEvents(Object.fromEntries(values.map((value, at) => [`Held${at}`, z.object({ value })])));
+  const { client, boundary } = await fixture(t, { strict: events });
+  // A decimal reads -0, but is never written so.
+  const forms = typedVectors().forms.filter((form) => form !== "-0");
+  const given = ["{}", ...forms.map((form) => `{"value":${form}}`)];
+  const parsed = (text) => JSON.stringify(JSON.parse(text));
+  for (const eventType of Object.keys(events.schemas)) {
+    const fitting = async (texts) => {
+      const all = texts.map((text) => ({ eventId: "1", eventType, data: Buffer.from(text) }));
+      const { refused } = await client.call(tm.v1.EventTypes.method.validateEvents, { boundary, events: all });
+      return texts.filter((_, at) => !refused.some(({ index }) => index === at));
+    };
+    const written = new Map();
+    for (const text of given) {
+      await events
+        .select()
+        .decode(new tm.Event(eventType, text))
+        .then(({ data }) => written.set(text, events.create(eventType, data).data))
+        .catch(() => {});
+    }
+    assert.deepEqual(await fitting([...written.values()]), [...written.values()]);
+    for (const text of await fitting(given))
+      assert.equal(parsed(written.get(text) ?? "null"), parsed(text), `${eventType} ${text}`);
+  }
+});
+
+test("a fallback fits, and so does a field that is a time in only one object of a union", async (t) => {
+  const due = z.union([
+    z.object({ by: z.literal("time"), at: z.coerce.date() }),
+    z.object({ by: z.literal("place"), at: z.string().length(3) }),
+  ]);
+  const events = tm.defineEvents({ Planned: z.object({ due, count: z.int().min(5).catch(0) }) });
+  const { client, boundary } = await fixture(t, { strict: events });
+  await client.save(boundary, events.create("Planned", { due: { by: "place", at: "OSL" }, count: 0 }));
+});
+
+test("selections of types that differ pass", async (t) => {
+  const events = tm.defineEvents({
+    Opened: z.object({ kind: z.enum(["a"]), owner: z.string() }),
+    Closed: z.object({
+      kind: z.enum(["a", "b"]),
+      pay: z.union([z.object({ card: z.string() }), z.object({ cash: z.int() })]),
+    }),
+  });
+  const [{ when }, all] = [await fixture(t, { strict: events }), events.select()];
+  const event = events.create("Opened", { kind: "a", owner: "ann" });
+  for (const selected of [
+    all.where("kind", (kind) => kind.ne("b")),
+    all.where({ "pay.card": "x" }),
+    all.where(tm.tag("owner").eq("ann")),
+  ])
+    await when(selected.latest().decide(() => event)).thenSaves(event);
+});
+
+test("both recipes rename a type and its fields", async (t) => {
+  const Paid = z.object({ order: z.string(), to: z.object({ town: z.string(), zip: z.int() }) });
+  const Captured = z.object({ orderId: z.string(), address: z.object({ city: z.string(), zip: z.int() }) });
+  const storedFields = { orderId: "order", address: "to", "address.city": "town" };
+  const original = tm.defineEvents({ Paid });
+  const inCode = tm.defineEvents({ Captured }, { Captured: { storedAs: "Paid", storedFields } });
+  const readsBoth = tm.defineEvents(
+    { Paid },
+    { Paid: { formerly: ["Captured"], formerFields: { order: ["orderId"], to: ["address"], "to.town": ["city"] } } },
+  );
+  const writesNew = tm.defineEvents(
+    { Captured },
+    {
+      Captured: { formerly: ["Paid"], formerFields: { orderId: ["order"], address: ["to"], "address.city": ["town"] } },
+    },
+  );
+  const [paid, captured] = [
+    { order: "a", to: { town: "Oslo", zip: 1 } },
+    { orderId: "a", address: { city: "Oslo", zip: 1 } },
+  ];
+  const { client, boundary, when } = await fixture(t, { strict: original });
+  const latest = (events, data) => events.select().where(data).latest();
+
+  assert.equal((await client.declare(boundary, inCode))[0].isNew, false);
+  assert.deepEqual(inCode.create("Captured", captured), original.create("Paid", paid));
+  await client.save(boundary, original.create("Paid", paid));
+  const { type, data } = await client.state(boundary, latest(inCode, captured));
+  assert.deepEqual([type, data], ["Captured", captured]);
+
+  warningsOf(t);
+  await client.call(tm.v1.Groups.method.createGroup, {
+    boundary,
+    definition: { name: "shipping", query: { text: "@type=Paid" } },
+  });
+  await assert.rejects(client.declare(boundary, readsBoth), /shipping/);
+  await client.declare(boundary, readsBoth, { confirm: true });
+  await client.declare(boundary, writesNew, { confirm: true });
+  const event = writesNew.create("Captured", captured);
+  await when(latest(writesNew, captured).decide(() => event)).thenSaves(event);
+  const found = await client.state(boundary, latest(readsBoth, paid));
+  assert.deepEqual([found.stored.type, found.data], ["Captured", paid]);
+  await when(latest(original, paid).decide(() => event)).thenThrows(/renamed/);
 });

@@ -7,8 +7,9 @@ import { createConnection, createServer } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream";
 import { test } from "node:test";
-import { Client, Credentials, fromEnvironment, v1, writeId } from "tidemark-client";
-import { clientFor, PAID, variable } from "./support.js";
+import { Client, Credentials, defineEvents, fromEnvironment, v1, writeId } from "tidemark-client";
+import { z } from "zod";
+import { clientFor, PAID, variable, warningsOf } from "./support.js";
 
 const addresses = variable("TEST_SECURE_ADDRESS");
 const path = (name) => join(variable("TEST_SECRETS"), name);
@@ -84,4 +85,23 @@ test("a node of another authority is not trusted", async () => {
 test("a password does not leave the machine in plain text", async (t) => {
   const client = clientFor(t, { addresses: "db.invalid:1", discovery: false });
   await assert.rejects(client.call(v1.Access.method.logIn, { user: "anna", password: "a secret" }), /in plain text/);
+});
+
+test("an upgraded client starts without MANAGE, unless its types have changed", async (t) => {
+  const [admin, anna] = ["admin", "anna"].map((user) =>
+    connect(t, { credentials: Credentials.tokenFile(path(`${user}.token`)) }),
+  );
+  const Booked = z.object({ at: z.coerce.date(), until: z.coerce.date().optional() });
+  const schema = '{"type":"object","properties":{"at":{"type":"string"},"until":{}},"required":["at"]}';
+  await admin.call(v1.EventTypes.method.declareSchemas, {
+    boundary: "shop",
+    schemas: [{ eventType: "Booked", schema }],
+  });
+  await admin.declare("shop", defineEvents({ Moved: Booked }));
+  const warnings = warningsOf(t);
+  await anna.declare("shop", defineEvents({ Booked, Moved: Booked }));
+  assert.match(warnings.join(), /declare them once with MANAGE/);
+  await assert.rejects(anna.declare("shop", defineEvents({ Booked: Booked.partial() })), {
+    reason: "PERMISSION_DENIED",
+  });
 });

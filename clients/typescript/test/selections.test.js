@@ -5,6 +5,7 @@ import { randomUUID } from "node:crypto";
 import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import * as tm from "tidemark-client";
+import { fixture } from "tidemark-client/testing";
 import * as v from "valibot";
 import { z } from "zod";
 import { newBoundary, typedVectors, warningsOf } from "./support.js";
@@ -161,6 +162,7 @@ for (const [library, Sold] of Object.entries(SOLD)) {
       decoded.push(read.data);
     }
     await log.client.save(log.boundary, saved);
+    const strict = library === "zod" && (await fixture(t, { strict: events }));
     let accepted = 0;
     for (let round = 0; round < 90; round++) {
       let one = { selection: events.select(), holds: () => true };
@@ -177,6 +179,10 @@ for (const [library, Sold] of Object.entries(SOLD)) {
       accepted++;
       const expected = [...decoded.keys()].filter((id) => one.holds(decoded[id]));
       assert.deepEqual(await matches(log, one.selection), expected, shown(one.selection));
+      if (!strict) continue;
+      const request = { boundary: strict.boundary, query: { criteria: one.selection.messages() } };
+      const { schemaWarning } = await strict.client.call(tm.v1.EventStore.method.explainQuery, request);
+      assert.equal(schemaWarning, "", shown(one.selection));
     }
     assert.ok(accepted > 60, `only ${accepted} were accepted`);
   });

@@ -23,7 +23,7 @@ static WARNED: Mutex<BTreeSet<(Place, &str)>> = Mutex::new(BTreeSet::new());
 #[derive(Debug)]
 pub(crate) struct Field {
     place: Place,
-    pub(super) codec: Codec,
+    pub(super) codec: Codec<'static>,
     pub(super) keys: Vec<String>,
     /// For each key, that key and then its aliases.
     pub(super) names: Vec<Vec<String>>,
@@ -76,7 +76,7 @@ impl Field {
         Ok(field)
     }
 
-    fn examine(codec: Codec, place: Place) -> Result<Self, String> {
+    fn examine(codec: Codec<'static>, place: Place) -> Result<Self, String> {
         let (names, is_declared) = resolve(&codec, &place.2)?;
         let keys = Vec::from_iter(names.iter().map(|names| names[0].clone()));
         let (expected, sample) = (codec.expected(&keys), codec.sample(&keys[..keys.len() - 1]));
@@ -267,7 +267,7 @@ impl Field {
 }
 
 /// Splits a name into keys, each followed by its aliases. Also returns whether the last one is a field of a struct.
-fn resolve(codec: &Codec, name: &str) -> Result<(Vec<Vec<String>>, bool), String> {
+fn resolve(codec: &Codec<'_>, name: &str) -> Result<(Vec<Vec<String>>, bool), String> {
     let (mut names, mut rest, mut is_declared) = (Vec::<Vec<String>>::new(), Some(name), false);
     while let Some(name) = rest {
         let keys = Vec::from_iter(names.iter().map(|names| names[0].clone()));

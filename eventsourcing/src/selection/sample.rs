@@ -18,15 +18,15 @@ const FIELDS_MAX: usize = 1_024;
 
 /// One variant of an enum of events, without the enum's type.
 #[derive(Debug)]
-pub(super) struct Codec {
-    pub(super) variant: &'static str,
+pub(crate) struct Codec<'v> {
+    pub(super) variant: &'v str,
     round_trip: fn(&str, &[u8]) -> Result<Json, String>,
     expected: fn(&str, &[String]) -> Result<Expected, serde_json::Error>,
     examples: fn(&str) -> Vec<Json>,
 }
 
-impl Codec {
-    pub(super) fn of<E: DomainEvent>(variant: &'static str) -> Self {
+impl<'v> Codec<'v> {
+    pub(crate) fn of<E: DomainEvent>(variant: &'v str) -> Self {
         let round_trip = |variant: &str, data: &[u8]| {
             let written = || stored::written(&variants::from_json::<E>(variant, data)?);
             // The application's code has never seen such data.
@@ -48,7 +48,16 @@ impl Codec {
         (self.round_trip)(self.variant, data.to_string().as_bytes())
     }
 
-    pub(super) fn expected(&self, keys: &[String]) -> Expected {
+    /// Whether the field at these keys, or a list there, is known to write the value as it has read it.
+    #[cfg(feature = "schemas")]
+    pub(crate) fn keeps(&self, keys: &[String], value: &Json) -> bool {
+        let sample = keys.split_last().and_then(|(_, parents)| self.sample(parents));
+        let written = |given| self.round_trip(&sample.as_ref()?.with(keys, Some(given))?).ok();
+        let written = written(value.clone()).or_else(|| written(Json::List(vec![value.clone()])));
+        written.is_some_and(|data| data.values_at(keys).first() == Some(&value))
+    }
+
+    pub(crate) fn expected(&self, keys: &[String]) -> Expected {
         (self.expected)(self.variant, keys).unwrap_or_default()
     }
 

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use futures::TryStreamExt;
 use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use rust_decimal::Decimal;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidemark_client::{EventToSave, Key, NOTHING, Query, SaveRequest, every_event, tag, v1};
@@ -101,7 +102,7 @@ async fn each_variant_has_its_own_translation_and_its_indexes() {
     );
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum Tier {
     #[default]
@@ -111,7 +112,7 @@ enum Tier {
 }
 
 /// It is stored as a string.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 struct Code(u8);
 
@@ -129,7 +130,7 @@ impl From<Code> for String {
     }
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 struct Address {
     #[serde(alias = "town")]
     city: String,
@@ -137,20 +138,20 @@ struct Address {
     floor: u8,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct Extras {
     #[serde(default = "one")]
     meals: u8,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct Line {
     sku: String,
     #[serde(default = "one")]
     count: u8,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct Trip {
     #[serde(alias = "title", alias = "label")]
     name: String,
@@ -183,7 +184,7 @@ fn is_main(shop: &str) -> bool {
     shop == "main"
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 enum Travel {
     Trip(Box<Trip>),
     Flat {
@@ -284,6 +285,8 @@ async fn a_selection_is_refused_or_matches_exactly_the_events_whose_decoded_valu
         Travel::Trip(trip) => trip,
         other => panic!("{other:?}"),
     }));
+    let strict = Fixture::start().await;
+    strict.strict::<Travel>(&[]).await;
     let mut refusals = Vec::new();
     for round in 0..ROUNDS {
         let (mut selection, mut wanted, mut said) =
@@ -310,7 +313,15 @@ async fn a_selection_is_refused_or_matches_exactly_the_events_whose_decoded_valu
         let query = v1::Query::from(selection);
         match refusal(query.clone()) {
             Some(why) => refusals.push(why),
-            None => assert_eq!(matches(&test, &all, query).await, wanted, "{said}"),
+            None => {
+                assert_eq!(matches(&test, &all, query.clone()).await, wanted, "{said}");
+                let request = v1::ExplainQueryRequest {
+                    boundary: strict.boundary.to_owned(),
+                    query: Some(query),
+                    ..Default::default()
+                };
+                assert_eq!(strict.client.explain_query(request).await.unwrap().schema_warning, "", "{said}");
+            }
         }
     }
     assert!(refusals.len() < ROUNDS / 3, "{refusals:#?}");

@@ -232,12 +232,15 @@ class AsyncClient(AsyncCalls):
         """
         return await ensure_indexes(self, boundary, [one.query if isinstance(one, Model) else one for one in models])
 
-    async def declare(self, boundary: str, *classes: type, attributes: Iterable[str] = ()) -> list[v1.DeclaredSchema]:
+    async def declare(
+        self, boundary: str, *classes: type, attributes: Iterable[str] = (), confirm: bool = False
+    ) -> list[v1.DeclaredSchema]:
         """Declares a schema for each of these event classes, whose events may have these attributes.
 
-        Call it at every start: it needs `MANAGE` only if a schema is new.
+        Call it at every start: it needs `MANAGE` only if a schema is new. A strict boundary refuses a rename that a
+        consumer group would miss, unless you `confirm` that.
         """
-        return await declare(self, boundary, classes, attributes)
+        return await declare(self, boundary, classes, attributes, confirm)
 
     async def check(self, boundary: str, *models: Model[*tuple[Any, ...]] | QueryLike) -> list[v1.QueryFinding]:
         """Reports the stored events that lack a field which these models compare, or have it in another JSON type.

@@ -13,7 +13,7 @@ from typing import Annotated, Any, Final, Literal, TypeAlias, Union, get_args, g
 
 import msgspec
 
-from tidemark_client._json import from_json, is_pydantic, is_record, to_json
+from tidemark_client._json import from_json, is_pydantic, is_record, stored_name, to_json
 
 Name: TypeAlias = tuple[str | int, ...]
 """The keys on the way to a value. Only pydantic's `AliasPath` has several, and a `RootModel` has none."""
@@ -48,6 +48,11 @@ class Field:
     """What decoding tries, in that order."""
     default: Callable[[], Any] | None
     is_default_constant: bool
+
+    @cached_property
+    def is_moved(self) -> bool:
+        """It is stored under another name than its decoder expects."""
+        return self.written != (self.name,) and not is_pydantic(self.owner)
 
     @cached_property
     def classes(self) -> list[Any]:
@@ -140,7 +145,7 @@ def as_stored(value: object) -> Any:
 def _dataclass_field(cls: Any, field: dataclasses.Field[Any], hint: Any) -> Field:
     factory = None if field.default_factory is dataclasses.MISSING else field.default_factory
     default = factory if field.default is dataclasses.MISSING else lambda: field.default
-    names = ((field.name,), *_former_names(cls, [hint], [each.name for each in dataclasses.fields(cls)]))
+    names = ((stored_name(field),), *_former_names(cls, [hint], list(map(stored_name, dataclasses.fields(cls)))))
     return Field(cls, field.name, hint, names[0], names, default, factory is None or _is_constant(factory))
 
 

@@ -46,6 +46,10 @@ def is_record(cls: type) -> bool:
     return is_pydantic(cls) or (dataclasses.is_dataclass(cls) and not cls.__module__.startswith("tidemark_client."))
 
 
+def stored_name(field: dataclasses.Field[Any]) -> str:
+    return str(field.metadata.get("stored_as", field.name))
+
+
 def stored_scalar(value: object) -> object:
     """Converts the scalars that JSON lacks, for events and queries alike."""
     match value:
@@ -81,7 +85,7 @@ def _written(value: Any, convert: Callable[[object], object]) -> str:
         # Its JSON mode would write decimals as strings, and times in their own zones.
         return _written(value.model_dump(by_alias=True, round_trip=True), _as_pydantic_does)
     if is_record(type(value)):
-        return _written({field.name: getattr(value, field.name) for field in dataclasses.fields(value)}, convert)
+        return _written({stored_name(one): getattr(value, one.name) for one in dataclasses.fields(value)}, convert)
     scalar = stored_scalar(value)
     return _written(convert(value) if scalar is value else scalar, convert)
 

@@ -1,16 +1,20 @@
-"""Moves stored values from the former names of fields to the current ones, before they are decoded."""
+"""Moves stored values from the former and stored names of fields to those in the code, before they are decoded."""
 
 from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Any, get_args, get_origin
 
 from tidemark_client._fields import Field, alternatives, fields_of, has_value, stored_at
-from tidemark_client._json import to_json
+from tidemark_client._json import is_pydantic, to_json
 
 
 def marks_of(cls: type) -> list[bytes]:
-    """Data that has none of these has no former name. Empty if the class declares none, at any depth."""
-    keys = {name[0] for field in _fields_below(cls, set()) for name in field.names[1:]}
+    """Data that has none of these needs no renaming. Empty if the class declares none, at any depth."""
+    keys: set[str | int] = set()
+    for field in _fields_below(cls, set()):
+        keys.update([name[0] for name in field.names[1:]], [field.name, *field.written] if field.is_moved else [])
+        if is_pydantic(field.owner) and any(inner.is_moved for inner in _fields_below(field.hint, set())):
+            raise TypeError(f"pydantic ignores stored_as within {field.name!r}: use a model with an alias there")
     return [b"\\u", b"\\/", *map(to_json, keys)] if keys else []
 
 
@@ -24,6 +28,8 @@ def rename(hint: Any, data: Any) -> None:
                 if len(field.names) > 1 and len(field.names[0]) == 1 and isinstance(data, dict):
                     _rename_field(field, data)
                 rename(field.hint, stored_at(data, field.names[0]))
+            if isinstance(data, dict):
+                _move_fields([field for field in fields.values() if field.is_moved], data)
         elif isinstance(data, dict):
             for item in data.values() if arguments and issubclass(origin, Mapping) else ():
                 rename(arguments[-1], item)
@@ -31,6 +37,13 @@ def rename(hint: Any, data: Any) -> None:
             hints = arguments if origin is tuple and ... not in arguments else [arguments[0]] * len(data)
             for item_hint, item in zip(hints, data, strict=False):
                 rename(item_hint, item)
+
+
+def _move_fields(fields: list[Field], data: dict[Any, Any]) -> None:
+    values = {field.name: data.pop(field.written[0]) for field in fields if field.written[0] in data}
+    for field in fields:
+        data.pop(field.name, None)  # No query would see it.
+    data.update(values)
 
 
 def _rename_field(field: Field, data: dict[Any, Any]) -> None:

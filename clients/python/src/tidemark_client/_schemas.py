@@ -9,18 +9,18 @@ from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag
 from types import NoneType
-from typing import Any, TypeAlias, get_args, get_origin
+from typing import Any, get_args, get_origin
 from uuid import UUID
 
 from tidemark_client import v1
+from tidemark_client._errors import ApiError
 from tidemark_client._fields import Field, alternatives, fields_of
-from tidemark_client._json import is_record, to_json
+from tidemark_client._json import from_json, is_pydantic, is_record, stored_scalar, to_json
 from tidemark_client._query import QueryLike, query_message
+from tidemark_client._stored_forms import FORMS, Schema, limits_of, pinned, unpinned
 from tidemark_client._tasks import logger
 from tidemark_client._typed import codec_of
 from tidemark_client.v1._calls import AsyncCalls
-
-Schema: TypeAlias = dict[str, Any]
 
 _JSON_TYPES: dict[type, str] = {
     NoneType: "null",
@@ -29,19 +29,34 @@ _JSON_TYPES: dict[type, str] = {
     **dict.fromkeys([float, Decimal], "number"),
     **dict.fromkeys([str, datetime, date, time, timedelta, UUID], "string"),
 }
+_OTHER_TYPES = [((bytes,), "string"), ((dict,), "object"), ((list, tuple, set, frozenset), "array")]
 
 
 async def declare(
-    client: AsyncCalls, boundary: str, classes: Iterable[type], attributes: Iterable[str]
+    client: AsyncCalls, boundary: str, classes: Iterable[type], attributes: Iterable[str], confirm: bool
 ) -> list[v1.DeclaredSchema]:
     names = sorted([attributes] if isinstance(attributes, str) else attributes)
     request = v1.DeclareSchemasRequest(
-        boundary=boundary, schemas=[_message(cls, names) for cls in classes], dry_run=True
+        boundary=boundary, schemas=[_message(cls, names) for cls in classes], dry_run=True, confirm=confirm
     )
     response = await client.call("EventTypes.DeclareSchemas", request)
     if any(schema.is_new for schema in response.schemas):
         request.dry_run = False
-        response = await client.call("EventTypes.DeclareSchemas", request)
+        try:
+            response = await client.call("EventTypes.DeclareSchemas", request)
+        except ApiError as error:
+            if error.reason != "PERMISSION_DENIED":
+                raise
+            request.dry_run = True
+            for message, declared in zip(request.schemas, response.schemas, strict=True):
+                if declared.is_new:
+                    message.schema = to_json(unpinned(from_json(message.schema.encode()))).decode()
+            response = await client.call("EventTypes.DeclareSchemas", request)
+            if any(schema.is_new for schema in response.schemas):
+                raise
+            response.warnings.append(
+                f"the schemas of {boundary} do not check the stored form of values yet: declare them once with MANAGE"
+            )
     for warning in response.warnings:
         logger.warning("%s", warning)
     return list(response.schemas)
@@ -51,7 +66,8 @@ async def check(client: AsyncCalls, boundary: str, query: QueryLike, classes: It
     schemas = [_message(cls, []) for cls in dict.fromkeys(classes)]
     request = v1.CheckQueryRequest(boundary=boundary, query=query_message(query), schemas=schemas)
     while not (response := await client.call("EventTypes.CheckQuery", request)).complete:
-        pass
+        if response.HasField("until_position"):
+            request.until_position.CopyFrom(response.until_position)
     return list(response.findings)
 
 
@@ -70,27 +86,52 @@ def _of_hint(hint: Any, parents: tuple[Any, ...]) -> Schema:
     members = list(alternatives(hint))
     parts = [{} if one in parents else _of_member(one, parents) for one, is_literal in members if not is_literal]
     if literals := [one for one, is_literal in members if is_literal]:
-        parts.append({"enum": literals})
+        parts.append(_of_choices(literals))
     if len(parts) == 2 and {"type": "null"} in parts and all("type" in part for part in parts):
         return parts[0] | parts[1] | {"type": [part["type"] for part in parts]}
-    return {} if not all(parts) else parts[0] if len(parts) == 1 else {"anyOf": parts}
+    if len(parts) == 1 or not all(parts):
+        return parts[0] if all(parts) else {}
+    return {"anyOf": parts} if all(map(unpinned, parts)) else pinned({}, {"anyOf": parts})
+
+
+def _of_choices(choices: list[Any]) -> Schema:
+    classes = {type(stored_scalar(one)) for one in choices}
+    return pinned({"enum": choices}, FORMS[int] if classes & {int, float, Decimal} == {int} else None)
+
+
+def _of_key(hint: Any) -> Schema:
+    schema = _of_hint(hint, ())
+    if all(isinstance(stored_scalar(one), str | int) for one in schema.get("enum", [None])):
+        return {"enum": list(from_json(to_json(dict.fromkeys(schema["enum"]))))}
+    if schema.get("type") == "integer":
+        return {"pattern": r"^(0|-?[1-9]\d*)$"}
+    return schema if schema.get("type") == "string" and len(schema) > 1 else {}
 
 
 def _of_member(hint: Any, parents: tuple[Any, ...]) -> Schema:
     cls, arguments = get_origin(hint) or hint, get_args(hint)
     if cls in _JSON_TYPES:
-        return {"type": _JSON_TYPES[cls]}
+        # pydantic reads 2.0 as an integer, and writes it if it was assigned without validation.
+        is_lenient = cls is int and any(map(is_pydantic, parents))
+        return pinned({"type": _JSON_TYPES[cls]}, None if is_lenient else FORMS.get(cls))
     if is_record(cls):
         return _of_record(cls, (*parents, hint))
     if hasattr(cls, "__get_pydantic_core_schema__"):
         return {}
+    if issubclass(cls, Flag):
+        return pinned({}, {"type": "integer"} | FORMS[int])
     if issubclass(cls, Enum):
-        return {} if issubclass(cls, Flag) or "_missing_" in vars(cls) else {"enum": list(cls)}
+        return {} if "_missing_" in vars(cls) else _of_choices(list(cls))
     if issubclass(cls, Mapping) and len(arguments) == 2:
-        return {"type": "object", "additionalProperties": _of_hint(arguments[1], (*parents, hint))}
+        schema = {"type": "object", "additionalProperties": _of_hint(arguments[1], (*parents, hint))}
+        return pinned(schema, {"propertyNames": keys} if (keys := _of_key(arguments[0])) else None)
     if issubclass(cls, Sequence | Set) and arguments and arguments[1:] in [(), (...,)]:
-        return {"type": "array", "items": _of_hint(arguments[0], (*parents, hint))}
-    return {}
+        schema = {"type": "array", "items": _of_hint(arguments[0], (*parents, hint))}
+        return pinned(schema, {"minItems": 1, "maxItems": 1} if cls is tuple and len(arguments) == 1 else None)
+    if cls is tuple and arguments:
+        items = [_of_hint(one, (*parents, hint)) for one in arguments]
+        return pinned({}, {"type": "array", "prefixItems": items, "minItems": len(items), "maxItems": len(items)})
+    return pinned({}, next(({"type": name} for bases, name in _OTHER_TYPES if issubclass(cls, bases)), None))
 
 
 def _of_record(cls: Any, parents: tuple[Any, ...]) -> Schema:
@@ -98,7 +139,7 @@ def _of_record(cls: Any, parents: tuple[Any, ...]) -> Schema:
         return {}
     properties, required = {}, []
     for field in fields_of(cls).values():
-        schema = {} if _has_serializer(field) else _of_hint(field.hint, (*parents, cls))
+        schema = {} if _has_serializer(field) else _of_field(field, (*parents, cls))
         if not field.written:
             return {"anyOf": [schema]}
         former = [
@@ -106,17 +147,27 @@ def _of_record(cls: Any, parents: tuple[Any, ...]) -> Schema:
         ]
         properties[field.written[0]] = schema | _listed("x-formerly", former)
         required += [] if field.default else [str(field.written[0])]
-    is_open = getattr(cls, "model_config", {}).get("extra") == "allow"
-    return {"type": "object", "properties": properties, "required": required} | (
-        {"additionalProperties": {}} if is_open else {}
-    )
+    schema = {"type": "object", "properties": properties, "required": required}
+    extra = getattr(cls, "model_config", {}).get("extra")
+    if extra == "forbid":
+        names = {name[0] for field in fields_of(cls).values() for name in field.names}
+        return pinned(schema, {"propertyNames": {"enum": sorted(names)}})
+    return schema | ({"additionalProperties": {}} if extra == "allow" else {})
+
+
+def _of_field(field: Field, parents: tuple[Any, ...]) -> Schema:
+    return pinned(_of_hint(field.hint, parents), limits_of(field.classes, _metadata_of(field)))
+
+
+def _metadata_of(field: Field) -> list[Any]:
+    return getattr(getattr(field.owner, "model_fields", {}).get(field.name), "metadata", [])
 
 
 def _has_serializer(field: Field) -> bool:
     decorated = getattr(getattr(field.owner, "__pydantic_decorators__", None), "field_serializers", {}).values()
     if any({field.name, "*"} & set(one.info.fields) for one in decorated):
         return True
-    parts = [field.hint, *getattr(getattr(field.owner, "model_fields", {}).get(field.name), "metadata", [])]
+    parts = [field.hint, *_metadata_of(field)]
     for part in parts:
         inner = [*get_args(part), getattr(part, "__value__", None), getattr(part, "__supertype__", None)]
         parts.extend(one for one in inner if one not in parts)

@@ -173,10 +173,18 @@ public final class EventTypes<E> {
   }
 
   /** Of the classes whose current stored type is wanted. */
-  List<EventTypeSchema> schemas(Predicate<String> isWanted, List<String> attributes) {
+  List<EventTypeSchema> schemas(
+      Predicate<String> isWanted, List<String> attributes, Predicate<String> isPinned) {
     return names.entrySet().stream()
         .filter(type -> isWanted.test(type.getValue().get(0)))
-        .map(type -> StoredSchema.of(json.mapper, type.getKey(), type.getValue(), attributes))
+        .map(
+            type ->
+                StoredSchema.of(
+                    json.mapper,
+                    type.getKey(),
+                    type.getValue(),
+                    attributes,
+                    isPinned.test(type.getValue().get(0))))
         .toList();
   }
 

@@ -1,6 +1,7 @@
 package tidemark.client;
 
 import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.databind.AnnotationIntrospector;
@@ -175,8 +176,20 @@ final class Property {
 
   /** Its class alone says how its values are stored. */
   boolean isStandard() {
-    return !isOpen()
-        && !hasOwnSerializer
+    return !isOpen() && isWrittenByClass();
+  }
+
+  /** The same for the entries of a map. */
+  boolean isStandardMap() {
+    return type.isMapLikeType()
+        && isWrittenByClass()
+        && !formatOf().hasShape()
+        && !formatOf().hasPattern()
+        && writer.getAnnotation(JsonTypeInfo.class) == null;
+  }
+
+  private boolean isWrittenByClass() {
+    return !hasOwnSerializer
         && !hasOwnContentSerializer()
         && writer.getTypeSerializer() == null
         && annotations().findNullSerializer(writer.getMember()) == null

@@ -8,7 +8,9 @@ import tidemark.v1.DeclareSchemasRequest;
 import tidemark.v1.DeclaredSchema;
 import tidemark.v1.EventTypesGrpc;
 import tidemark.v1.QueryFinding;
+import tidemark.v1.Reason;
 import tidemark.v1.SchemaMode;
+import tidemark.v1.SchemaModeProgress;
 import tidemark.v1.SetSchemaModeRequest;
 
 /** The schemas of one boundary's event types. */
@@ -26,14 +28,49 @@ public final class Schemas {
    * every start: it needs the permission {@code MANAGE} only if a schema is new.
    */
   public List<DeclaredSchema> declare(EventTypes<?> types, String... attributes) {
+    return send(types, List.of(attributes), false);
+  }
+
+  /**
+   * As {@link #declare}, and accepts that consumer groups miss a renamed type or field. Otherwise a
+   * strict boundary refuses the rename.
+   */
+  public List<DeclaredSchema> declareConfirmed(EventTypes<?> types, String... attributes) {
+    return send(types, List.of(attributes), true);
+  }
+
+  private List<DeclaredSchema> send(EventTypes<?> types, List<String> attributes, boolean confirm) {
     var request =
         DeclareSchemasRequest.newBuilder()
             .setBoundary(boundary)
-            .addAllSchemas(types.schemas(type -> true, List.of(attributes)));
+            .setConfirm(confirm)
+            .addAllSchemas(types.schemas(type -> true, attributes, type -> true));
     var method = EventTypesGrpc.getDeclareSchemasMethod();
     var response = calls.unary(method, request.setDryRun(true).build());
-    if (response.getSchemasList().stream().anyMatch(DeclaredSchema::getIsNew)) {
-      response = calls.unary(method, request.setDryRun(false).build());
+    List<String> newTypes =
+        response.getSchemasList().stream()
+            .filter(DeclaredSchema::getIsNew)
+            .map(DeclaredSchema::getEventType)
+            .toList();
+    try {
+      response =
+          newTypes.isEmpty() ? response : calls.unary(method, request.setDryRun(false).build());
+    } catch (ApiException e) {
+      if (e.reason() != Reason.PERMISSION_DENIED) {
+        throw e;
+      }
+      var earlier = types.schemas(type -> true, attributes, type -> !newTypes.contains(type));
+      response =
+          calls.unary(
+              method, request.setDryRun(true).clearSchemas().addAllSchemas(earlier).build());
+      if (response.getSchemasList().stream().anyMatch(DeclaredSchema::getIsNew)) {
+        throw e;
+      }
+      Log.LOG.log(
+          System.Logger.Level.WARNING,
+          "the schemas of "
+              + boundary
+              + " do not check the stored form of values yet: declare them once with MANAGE");
     }
     response
         .getWarningsList()
@@ -56,10 +93,13 @@ public final class Schemas {
 
   /** Sets what the schemas do. To become strict, the node may have to read the whole boundary. */
   public void setMode(SchemaMode mode) {
-    var request = SetSchemaModeRequest.newBuilder().setBoundary(boundary).setMode(mode).build();
+    var request = SetSchemaModeRequest.newBuilder().setBoundary(boundary).setMode(mode);
+    request.setProgress(SchemaModeProgress.getDefaultInstance());
     boolean isComplete = false;
     while (!isComplete) {
-      isComplete = calls.unary(EventTypesGrpc.getSetSchemaModeMethod(), request).getComplete();
+      var response = calls.unary(EventTypesGrpc.getSetSchemaModeMethod(), request.build());
+      request.setProgress(response.getProgress());
+      isComplete = response.getComplete();
     }
   }
 
@@ -71,6 +111,9 @@ public final class Schemas {
     CheckQueryResponse response;
     do {
       response = calls.unary(EventTypesGrpc.getCheckQueryMethod(), request.build());
+      if (response.hasUntilPosition()) {
+        request.setUntilPosition(response.getUntilPosition());
+      }
     } while (!response.getComplete());
     return response.getFindingsList();
   }

@@ -191,7 +191,7 @@ public final class Selection<E> extends Query {
   }
 
   List<EventTypeSchema> schemas() {
-    return owner.schemas(decoders::containsKey, List.of());
+    return owner.schemas(decoders::containsKey, List.of(), type -> false);
   }
 
   private static <T> Map<String, Set<T>> union(Map<String, Set<T>> one, Map<String, Set<T>> other) {

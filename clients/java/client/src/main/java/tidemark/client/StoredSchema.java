@@ -1,5 +1,6 @@
 package tidemark.client;
 
+import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -13,6 +14,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Set;
+import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 import tidemark.v1.EventTypeSchema;
 
@@ -23,6 +25,9 @@ import tidemark.v1.EventTypeSchema;
 final class StoredSchema {
   private static final Set<Class<?>> INTEGERS =
       Set.of(Byte.class, Short.class, Integer.class, Long.class, BigInteger.class);
+  private static final List<Object> SAMPLES =
+      List.of(
+          1, true, "2001-02-03T04:05:06Z", "2001-02-03", "00000000-0000-4000-8000-000000000001");
 
   private final ObjectMapper mapper;
   private final Set<JavaType> parents = new HashSet<>();
@@ -31,16 +36,33 @@ final class StoredSchema {
     this.mapper = mapper;
   }
 
-  /** {@code names} are its stored types, the current one first. */
+  /**
+   * {@code names} are its stored types, the current one first. Earlier releases of the client have
+   * derived the schema that is not pinned.
+   */
   static EventTypeSchema of(
-      ObjectMapper mapper, Class<?> type, List<String> names, List<String> attributes) {
+      ObjectMapper mapper,
+      Class<?> type,
+      List<String> names,
+      List<String> attributes,
+      boolean isPinned) {
     ObjectNode schema = new StoredSchema(mapper).ofBean(mapper.constructType(type));
+    if (!isPinned) {
+      unpin(schema);
+    }
     names.stream().skip(1).forEach(name -> schema.withArray("x-formerly").add(name));
     attributes.stream().sorted().forEach(name -> schema.withArray("x-attributes").add(name));
     return EventTypeSchema.newBuilder()
         .setEventType(names.get(0))
         .setSchema(schema.toString())
         .build();
+  }
+
+  private static void unpin(JsonNode schema) {
+    if (schema instanceof ObjectNode object) {
+      object.remove(StoredForms.KEYWORD);
+    }
+    schema.forEach(StoredSchema::unpin);
   }
 
   private ObjectNode ofBean(JavaType type) {
@@ -50,6 +72,13 @@ final class StoredSchema {
       schema.remove("required");
     } else {
       schema.putArray("type").add("object");
+      if (mapper.isEnabled(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)) {
+        ArrayNode known = schema.withArray("/" + StoredForms.KEYWORD + "/propertyNames/enum");
+        for (var property : schema.path("properties").properties()) {
+          known.add(property.getKey());
+          property.getValue().path("x-formerly").forEach(known::add);
+        }
+      }
     }
     return schema;
   }
@@ -71,6 +100,9 @@ final class StoredSchema {
         continue;
       }
       ObjectNode own = property.isStandard() ? ofProperty(property) : mapper.createObjectNode();
+      if (property.isStandardMap()) {
+        StoredForms.pinned(own, ofProperty(property));
+      }
       property.formerNames.forEach(name -> own.withArray("x-formerly").add(names.transform(name)));
       schema.withObject("/properties").set(names.transform(property.name), own);
       if (property.isRequired() && names.equals(NameTransformer.NOP)) {
@@ -107,7 +139,11 @@ final class StoredSchema {
   private ObjectNode ofValue(Property property) {
     ObjectNode schema = mapper.createObjectNode();
     Class<?> type = property.valueClass();
-    if (type.isEnum()) {
+    UnaryOperator<JsonNode> rewrite =
+        stored -> property.decode(stored).map(property::encode).orElse(mapper.missingNode());
+    if (property.type.isMapLikeType()) {
+      return ofMap(property.type, rewrite);
+    } else if (type.isEnum()) {
       ArrayNode values = schema.putArray("enum").addNull();
       for (Object constant : type.getEnumConstants()) {
         values.add(property.encode(constant));
@@ -116,20 +152,69 @@ final class StoredSchema {
     } else if (!property.fields().isEmpty()) {
       return ofBean(property.type);
     } else if (type.getPackageName().startsWith("java.") && !property.type.isReferenceType()) {
-      // A format or a module may store a number as a string, so the serializer is asked.
-      Stream.of(
-              1, true, "2001-02-03T04:05:06Z", "2001-02-03", "00000000-0000-4000-8000-000000000001")
-          .flatMap(sample -> property.decode(mapper.valueToTree(sample)).stream())
-          .map(property::encode)
-          .findFirst()
-          .filter(stored -> stored.isValueNode() && !stored.isNull())
-          .map(
-              stored ->
-                  stored.isIntegralNumber() && INTEGERS.contains(type)
-                      ? "integer"
-                      : stored.getNodeType().name().toLowerCase(Locale.ROOT))
-          .ifPresent(name -> schema.putArray("type").add(name));
+      return ofScalar(type, rewrite);
     }
     return schema;
+  }
+
+  /** A format or a module may store a number as a string, so the serializer is asked. */
+  private ObjectNode ofScalar(Class<?> type, UnaryOperator<JsonNode> rewrite) {
+    ObjectNode schema = mapper.createObjectNode();
+    SAMPLES.stream()
+        .map(sample -> rewrite.apply(mapper.valueToTree(sample)))
+        .filter(stored -> !stored.isMissingNode())
+        .findFirst()
+        .filter(stored -> stored.isValueNode() && !stored.isNull())
+        .map(
+            stored ->
+                stored.isIntegralNumber() && INTEGERS.contains(type)
+                    ? "integer"
+                    : stored.getNodeType().name().toLowerCase(Locale.ROOT))
+        .ifPresent(name -> schema.putArray("type").add(name));
+    return StoredForms.pinned(schema, StoredForms.of(type, rewrite));
+  }
+
+  private ObjectNode ofMap(JavaType type, UnaryOperator<JsonNode> rewrite) {
+    ObjectNode schema = mapper.createObjectNode();
+    if (!rewrite.apply(schema).equals(schema)) {
+      return schema;
+    }
+    UnaryOperator<JsonNode> asKey =
+        key -> {
+          var names = rewrite.apply(mapper.createObjectNode().putNull(key.asText())).fieldNames();
+          return names.hasNext() ? schema.textNode(names.next()) : mapper.missingNode();
+        };
+    Class<?> keys = type.getKeyType().getRawClass();
+    StoredForms.pinned(schema.putObject("propertyNames"), StoredForms.of(keys, asKey));
+    if (keys.isEnum()) {
+      List<JsonNode> names =
+          Stream.of(keys.getEnumConstants())
+              .map(key -> asKey.apply(mapper.valueToTree(key)))
+              .toList();
+      if (names.stream().allMatch(JsonNode::isTextual)) {
+        schema.putObject("propertyNames").putArray("enum").addAll(names);
+      }
+    }
+    JavaType content = type.getContentType();
+    ObjectNode values = mapper.createObjectNode();
+    if (content.isRecordType()) {
+      values = ofBean(content);
+    } else if (content.getRawClass().getName().startsWith("java.")
+        && !content.isJavaLangObject()
+        && !content.isAbstract()
+        && !content.isReferenceType()) {
+      values =
+          ofScalar(
+              content.getRawClass(),
+              stored ->
+                  Samples.decode(mapper, content, stored)
+                      .map(value -> Jackson.treeOf(mapper, value))
+                      .orElse(mapper.missingNode()));
+    }
+    if (values.get("type") instanceof ArrayNode types) {
+      types.add("null");
+    }
+    schema.putArray("type").add("object");
+    return schema.set("additionalProperties", values);
   }
 }

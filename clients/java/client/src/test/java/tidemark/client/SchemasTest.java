@@ -2,15 +2,31 @@ package tidemark.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.annotation.JsonAlias;
 import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.annotation.JsonProperty;
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.databind.DeserializationContext;
+import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JsonDeserializer;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.annotation.JsonSerialize;
+import com.fasterxml.jackson.databind.module.SimpleModule;
 import com.fasterxml.jackson.databind.ser.std.ToStringSerializer;
+import com.google.protobuf.ByteString;
 import java.io.IOException;
 import java.math.BigDecimal;
+import java.math.BigInteger;
+import java.time.Duration;
 import java.time.Instant;
+import java.time.LocalDate;
+import java.time.OffsetDateTime;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -18,7 +34,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import tidemark.client.testing.Fixture;
 import tidemark.client.testing.TidemarkExtension;
+import tidemark.v1.CreateGroupRequest;
+import tidemark.v1.EventTypesGrpc;
+import tidemark.v1.GroupsGrpc;
 import tidemark.v1.QueryFinding;
+import tidemark.v1.ValidateEventsRequest;
 
 @ExtendWith(TidemarkExtension.class)
 class SchemasTest extends Support {
@@ -119,5 +139,147 @@ class SchemasTest extends Support {
         ApiException.class,
         "did you mean PAID?",
         () -> decide(test, events.where(Query.tag("status").eq("PAYED")), full));
+  }
+
+  record Closed(int n) {}
+
+  @SuppressWarnings("ArrayRecordComponent")
+  record Held(
+      @MayBeAbsent byte small,
+      @MayBeAbsent Integer count,
+      @MayBeAbsent long large,
+      @MayBeAbsent BigInteger huge,
+      @MayBeAbsent double share,
+      @MayBeAbsent Character letter,
+      @MayBeAbsent Instant at,
+      @MayBeAbsent OffsetDateTime local,
+      @MayBeAbsent List<Instant> times,
+      @MayBeAbsent LocalDate day,
+      @MayBeAbsent UUID id,
+      @MayBeAbsent byte[] bytes,
+      @MayBeAbsent Map<Integer, Integer> byNumber,
+      @MayBeAbsent Map<UUID, Integer> byId,
+      @MayBeAbsent Map<Status, Integer> byStatus,
+      @MayBeAbsent Map<String, Closed> records,
+      @MayBeAbsent Duration pause,
+      @MayBeAbsent Map<String, Instant> byName,
+      @MayBeAbsent Closed closed,
+      @MayBeAbsent @JsonFormat(shape = JsonFormat.Shape.STRING) long quoted) {}
+
+  private static List<String> fitting(Fixture test, List<String> texts) {
+    var request = ValidateEventsRequest.newBuilder().setBoundary(test.boundary());
+    texts.forEach(
+        text ->
+            request
+                .addEventsBuilder()
+                .setEventId("1")
+                .setEventType("Held")
+                .setData(ByteString.copyFromUtf8(text)));
+    var left = new ArrayList<>(texts);
+    test.client()
+        .call(EventTypesGrpc.getValidateEventsMethod(), request.build())
+        .getRefusedList()
+        .forEach(one -> left.remove(texts.get(one.getIndex())));
+    return left;
+  }
+
+  @Test
+  void whatFitsIsDecodedUnchangedAndWhatIsWrittenFits(Fixture test) throws IOException {
+    var durations =
+        new SimpleModule()
+            .addSerializer(Duration.class, ToStringSerializer.instance)
+            .addDeserializer(
+                Duration.class,
+                new JsonDeserializer<>() {
+                  @Override
+                  public Duration deserialize(JsonParser json, DeserializationContext context)
+                      throws IOException {
+                    return Duration.parse(json.getText());
+                  }
+                });
+    var types =
+        EventTypes.of(
+            Held.class,
+            json ->
+                json.addModule(durations)
+                    .enable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES));
+    test.strict(types);
+    var json = new ObjectMapper();
+    Comparator<JsonNode> byValue =
+        (a, b) ->
+            a.equals(b) || (a.isNumber() && b.isNumber() && a.asDouble() == b.asDouble()) ? 0 : 1;
+    for (var component : Held.class.getRecordComponents()) {
+      String name = component.getName();
+      List<String> given =
+          elements(vectors("typed.json").get("forms"))
+              .map(form -> "{\"" + name + "\":" + form.asText() + "}")
+              .toList();
+      var written = new HashMap<String, String>();
+      for (String text : given) {
+        try {
+          written.put(
+              text,
+              types.json.write("Held", types.decode(stored("Held", text))).bytes().toStringUtf8());
+        } catch (DecodeException | IllegalArgumentException expected) {
+          // Then it must not fit.
+        }
+      }
+      assertEquals(List.copyOf(written.values()), fitting(test, List.copyOf(written.values())));
+      for (String text : fitting(test, given)) {
+        JsonNode read = json.readTree(written.getOrDefault(text, "{}")).path(name);
+        assertTrue(
+            json.readTree(text).get(name).equals(byValue, read), text + " is read as " + read);
+      }
+    }
+  }
+
+  record Paid(String order) {}
+
+  @StoredAs("Paid")
+  record CapturedInCode(@JsonProperty("order") String orderId) {}
+
+  @StoredAs(value = "Paid", formerly = "Captured")
+  record PaidOrCaptured(@JsonAlias("orderId") String order) {}
+
+  @StoredAs(formerly = "Paid")
+  record Captured(@JsonAlias("order") String orderId) {}
+
+  @Test
+  void bothRecipesRenameATypeAndItsField(Fixture test) {
+    Schemas schemas = test.client().schemas(test.boundary());
+    var inCode = EventTypes.of(CapturedInCode.class);
+    NewEvent paid = inCode.encode(new CapturedInCode("a"));
+    test.strict(EventTypes.of(Paid.class)).given(paid);
+    assertFalse(schemas.declare(inCode).get(0).getIsNew());
+
+    var group = CreateGroupRequest.newBuilder().setBoundary(test.boundary());
+    group.getDefinitionBuilder().setName("shipping").getQueryBuilder().setText("@type=Paid");
+    test.client().call(GroupsGrpc.getCreateGroupMethod(), group.build());
+    var readsBoth = EventTypes.of(PaidOrCaptured.class);
+    var writesNew = EventTypes.of(Captured.class);
+    assertFails(ApiException.class, "shipping", () -> schemas.declare(readsBoth));
+    schemas.declareConfirmed(readsBoth);
+    schemas.declareConfirmed(writesNew);
+    var both = readsBoth.select(PaidOrCaptured.class).where("order", "a");
+    decide(test, both, writesNew.encode(new Captured("a")));
+    assertEquals(2, test.client().count(test.boundary(), both));
+    assertFails(
+        ApiException.class,
+        "renamed",
+        () -> decide(test, inCode.select(CapturedInCode.class).where("order", "a"), paid));
+  }
+
+  sealed interface Ticket {}
+
+  record Opened(Status status, String owner) implements Ticket {}
+
+  record Noted(String status) implements Ticket {}
+
+  @Test
+  void aSelectionOfTypesThatDifferPasses(Fixture test) {
+    var types = EventTypes.of(Ticket.class);
+    var events =
+        types.select(Ticket.class).where("status", "PAID").where(Query.tag("owner").eq("a"));
+    decide(test.strict(types), events, types.encode(new Noted("a")));
   }
 }

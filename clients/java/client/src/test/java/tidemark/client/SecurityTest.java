@@ -11,6 +11,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -22,6 +23,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.io.TempDir;
 import tidemark.v1.AccessGrpc;
+import tidemark.v1.DeclareSchemasRequest;
+import tidemark.v1.EventTypesGrpc;
 import tidemark.v1.IssueTokenRequest;
 import tidemark.v1.IssueTokenResponse;
 import tidemark.v1.ListUsersRequest;
@@ -195,5 +198,35 @@ class SecurityTest extends Support {
 
   private static Path secret(String name) {
     return Path.of(variable("TEST_SECRETS"), name);
+  }
+
+  sealed interface Booking {}
+
+  record Booked(Instant at, Map<Integer, Instant> times) implements Booking {}
+
+  record Moved(Instant at) implements Booking {}
+
+  @StoredAs("Booked")
+  record Changed(Instant at) {}
+
+  @Test
+  void anUpgradedClientStartsWithoutManageUnlessItsTypesHaveChanged() {
+    Client admin = client(secured().credentials(Credentials.tokenFile(secret("admin.token"))));
+    var earlier = DeclareSchemasRequest.newBuilder().setBoundary("shop");
+    earlier
+        .addSchemasBuilder()
+        .setEventType("Booked")
+        .setSchema(
+            """
+            {"type": ["object"], "required": ["at", "times"],
+             "properties": {"at": {"type": ["string", "null"]}, "times": {}}}
+            """);
+    admin.call(EventTypesGrpc.getDeclareSchemasMethod(), earlier.build());
+    admin.schemas("shop").declare(EventTypes.of(Moved.class));
+    Schemas schemas =
+        client(secured().credentials(Credentials.tokenFile(secret("anna.token")))).schemas("shop");
+    assertEquals(2, schemas.declare(EventTypes.of(Booking.class)).size());
+    assertRefused(Reason.PERMISSION_DENIED, () -> schemas.declare(EventTypes.of(Changed.class)));
+    assertEquals(1, count("declare them once with MANAGE"));
   }
 }

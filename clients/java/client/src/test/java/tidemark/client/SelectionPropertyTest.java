@@ -28,6 +28,9 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
+import tidemark.v1.EventStoreGrpc;
+import tidemark.v1.ExplainQueryRequest;
+import tidemark.v1.SchemaMode;
 
 /** A selection is refused, or returns exactly the events whose decoded value satisfies it. */
 class SelectionPropertyTest extends Support {
@@ -132,6 +135,9 @@ class SelectionPropertyTest extends Support {
         client.read(boundary).stream()
             .map(event -> new Decoded<>(all.decode(event), event))
             .toList();
+    String strict = newBoundary(client);
+    client.schemas(strict).declare(EventTypes.of(Sample.class));
+    client.schemas(strict).setMode(SchemaMode.SCHEMA_MODE_STRICT);
     int accepted = 0;
     for (int round = 0; round < 300; round++) {
       Selection<Sample> selection = all;
@@ -157,6 +163,12 @@ class SelectionPropertyTest extends Support {
                 .map(Decoded::stored)
                 .toList(),
             client.read(boundary, selection).toList(),
+            text + "as " + selection);
+        var request =
+            ExplainQueryRequest.newBuilder().setBoundary(strict).setQuery(selection.toMessage());
+        assertEquals(
+            "",
+            client.call(EventStoreGrpc.getExplainQueryMethod(), request.build()).getSchemaWarning(),
             text + "as " + selection);
       }
     }
