@@ -78,15 +78,18 @@ impl<'a> Fields<'a, '_> {
         for claim in claims {
             others.push((*claim, claim.schema.describing([claim.id], false, self.budget)?));
         }
-        // A schema that says `number` has chosen fractions.
-        let has_own_form = keywords.iter().any(|keyword| {
-            is_form(keyword) || matches!((keyword, value), (Keyword::Type(types), Json::Number(_)) if types.has(Types::NUMBER))
-        });
+        let has_own_form = keywords.iter().any(is_form);
+        // From `number` to `integer` is a change of the type, after which the older release still writes fractions.
+        let has_fractions = |all: &[&Keyword]| {
+            matches!(value, Json::Number(_))
+                && all.iter().any(|one| matches!(one, Keyword::Type(types) if types.has(Types::NUMBER)))
+        };
         let mut misfit = None;
         for (Claim { schema, id, is_later }, theirs) in &others {
             let applies = own.is_empty()
                 || *is_later
                     && !has_own_form
+                    && (!has_fractions(&keywords) || has_fractions(theirs))
                     && theirs.iter().any(is_form)
                     && schema.validate_part(*id, value, false, self.budget)?.is_none();
             if applies {

@@ -10,7 +10,10 @@ use tidemark_state_machine::{
     query::{Criterion, Operator, Query, Tag, fields::STORE_PREFIX},
 };
 
-use super::{Names, spellings::Spelling};
+use super::{
+    Names,
+    spellings::{Beside, Spelling},
+};
 use crate::{
     budget::{Budget, OverBudget},
     set::Schemas,
@@ -58,17 +61,20 @@ impl Schemas {
         }
         // A criterion is filed under the rarest of its comparisons, which all that are part of it have too.
         let criteria = || queries.iter().flat_map(|query| &query.criteria);
-        let (mut counts, mut filed) = (BTreeMap::<_, usize>::new(), BTreeMap::<_, Vec<_>>::new());
+        let (mut beside, mut filed) = (Beside::new(), BTreeMap::<_, Vec<_>>::new());
         budget.spend(criteria().map(|criterion| criterion.tags.len()).sum())?;
-        criteria().flat_map(needed).for_each(|tag| *counts.entry(tag).or_default() += 1);
         for criterion in criteria() {
-            filed.entry(needed(criterion).min_by_key(|tag| counts[tag])).or_default().push(criterion);
+            field_tags(criterion)
+                .for_each(|tag| beside.entry((&tag.key, &tag.value)).or_default().push(criterion));
+        }
+        for criterion in criteria() {
+            filed.entry(needed(criterion).min_by_key(|tag| beside[tag].len())).or_default().push(criterion);
         }
         let (mut all, mut bytes) = (Vec::new(), 0);
         for (observation_index, query) in (0..).zip(queries) {
             let (mut criteria, mut names) = (Vec::new(), Names::new());
             for criterion in &query.criteria {
-                'spellings: for spelling in self.spellings(criterion, budget)? {
+                'spellings: for spelling in self.spellings(criterion, &beside, budget)? {
                     if spelling.keys.is_empty() && !spelling.changes_type() {
                         continue;
                     }
@@ -121,7 +127,7 @@ impl Schemas {
         let (mut wanted, budget) = (BTreeMap::<_, Vec<_>>::new(), &mut Budget::full(0));
         for condition in index.condition.as_ref().map_or(&everything[..], |query| &query.criteria) {
             let served = Criterion { tags: condition.tags.iter().cloned().chain(fields.clone()).collect() };
-            for spelling in self.spellings(&served, budget)? {
+            for spelling in self.spellings(&served, &Beside::new(), budget)? {
                 let keys =
                     index.fields.iter().map(|field| spelling.keys.get(&*field.key).unwrap_or(&field.key));
                 let (keys, spelt) = (Vec::from_iter(keys.cloned()), spelling.criterion());
@@ -163,7 +169,7 @@ impl Schemas {
         let (mut found, budget) = (OtherNames::default(), &mut Budget::for_renames(&[&request.query]));
         let mut by_type = BTreeMap::from_iter(self.renamed.iter().map(|name| (name.clone(), Vec::new())));
         for criterion in &request.query.criteria {
-            for spelling in self.spellings(criterion, budget)? {
+            for spelling in self.spellings(criterion, &Beside::new(), budget)? {
                 found.listed.extend(spelling.new_names());
                 by_type.entry(spelling.event_type.clone()).or_default().push(spelling.criterion());
             }

@@ -1,6 +1,6 @@
 //! Spells a criterion in the other names of its types and fields.
 
-use std::{collections::BTreeMap, rc::Rc};
+use std::{collections::BTreeMap, iter::once, rc::Rc};
 
 use tidemark_state_machine::{
     erasure::{covers, overlap},
@@ -24,6 +24,13 @@ pub(super) struct Spelling<'c> {
     others: Rc<BTreeMap<&'c str, Names>>,
 }
 
+/// The criteria of one request, by the name and the value of each of their comparisons.
+pub(super) type Beside<'c> = BTreeMap<(&'c str, &'c str), Vec<&'c Criterion>>;
+
+fn selects(criterion: &Criterion, event_type: &str) -> bool {
+    criterion.tags.iter().all(|tag| !is_type(tag) || allows(tag, event_type))
+}
+
 fn is_negated(tag: &Tag) -> bool {
     tag.operator.predicate().negated
 }
@@ -42,22 +49,45 @@ impl Schemas {
     pub(super) fn spellings<'c>(
         &self,
         criterion: &'c Criterion,
+        beside: &Beside<'_>,
         budget: &mut Budget,
     ) -> Result<Vec<Spelling<'c>>, OverBudget> {
         let weight: usize = criterion.tags.iter().map(|tag| 4 + (tag.key.len() + tag.value.len()) / 16).sum();
         let mut spellings = Vec::new();
         for event_type in self.meant_types(criterion, budget)? {
-            let (types, mut others) = (self.type_names(&event_type, budget)?, BTreeMap::new());
+            let (types, mut others) = (self.type_names(&event_type, budget)?, BTreeMap::<_, Names>::new());
             for tag in field_tags(criterion) {
                 let mut names = self.field_names(&types, &tag.key, budget)?;
                 names.remove(&tag.key);
                 budget.spend(names.len() * weight)?;
-                // Whoever has written both names has also said how they relate.
-                names.retain(|name| {
-                    !field_tags(criterion).any(|other| other.key != tag.key && overlap(&other.key, name))
-                });
-                others.extend((!names.is_empty()).then_some((&*tag.key, names)));
+                // A request that compares both names with this value knows the rename.
+                for name in names.clone() {
+                    for other in beside.get(&(&*name, &*tag.value)).into_iter().flatten() {
+                        budget.spend(other.tags.len())?;
+                        if selects(other, &event_type) {
+                            names.remove(&name);
+                            break;
+                        }
+                    }
+                }
+                let shared = field_tags(criterion).filter(|own| overlap(&own.key, &tag.key));
+                let related =
+                    shared.filter_map(|own| beside.get(&(&*own.key, &*own.value))).flatten().copied();
+                for other in once(criterion).chain(related.filter(|other| selects(other, &event_type))) {
+                    if names.is_empty() {
+                        break;
+                    }
+                    budget.spend(names.len() * other.tags.len())?;
+                    // Whoever has written both names has also said how they relate.
+                    names.retain(|name| {
+                        !field_tags(other).any(|Tag { key, .. }| {
+                            key == name || overlap(key, name) && !overlap(key, &tag.key)
+                        })
+                    });
+                }
+                others.entry(&*tag.key).or_default().append(&mut names);
             }
+            others.retain(|_, names| !names.is_empty());
             let mut choices = vec![BTreeMap::new()];
             let is_needed = |key: &str| field_tags(criterion).any(|tag| tag.key == key && !is_negated(tag));
             for (key, names) in others.iter().filter(|(key, _)| is_needed(key)) {
@@ -108,7 +138,7 @@ impl Schemas {
 
 impl Spelling<'_> {
     pub(super) fn changes_type(&self) -> bool {
-        !self.original.tags.iter().all(|tag| !is_type(tag) || allows(tag, &self.event_type))
+        !selects(self.original, &self.event_type)
     }
 
     pub(super) fn type_tag(&self) -> Tag {

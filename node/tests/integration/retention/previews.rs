@@ -56,13 +56,13 @@ async fn commands_that_cost_a_reader_events_need_a_confirmation() {
     operator.ok("group change jobs slow --max-attempts 1").await;
     operator.shell.run(&operator.line("consume jobs --group slow --limit 1 --exec false")).await;
     operator.fails("group purge jobs slow --all", "remove 1 event").await;
-    operator.fails("group delete jobs slow", "remove 6 events").await;
+    operator.fails("group delete jobs slow", "remove 10 events").await;
     operator.await_trims().await;
     assert_eq!(operator.json("count jobs").await["count"], 10);
 
     assert_eq!(operator.json("group purge jobs slow --all --yes").await["removes"]["undelivered"], 1);
     operator.until_count_is("jobs", 9).await;
-    assert!(operator.ok("group delete jobs slow --yes").await.contains("may now remove 5 events"));
+    assert!(operator.ok("group delete jobs slow --yes").await.contains("may now remove 9 events"));
     operator.until_count_is("jobs", 4).await;
     operator.fails("subscription delete jobs audit", "4 of them undelivered").await;
     // Without a group nothing is removed, so this loses nothing.
@@ -84,10 +84,10 @@ async fn a_preview_counts_the_events_that_no_group_asks_for_and_names_limits_and
     operator.append("users", 7).await;
     operator.ok("put users MailRequested; tidemark put users Clicked").await;
     let preview = &operator.json("boundary change users --until-settled").await["preview"];
-    assert_eq!((&preview["events"], &preview["undelivered"]), (&8.into(), &8.into()));
+    assert_eq!((&preview["events"], &preview["undelivered"]), (&9.into(), &9.into()));
     let said = operator.ok("boundary change users --until-settled --keep 6m").await;
     assert!(said.contains("for 6 minutes") && said.contains("has conditions"), "{said}");
-    assert_eq!(operator.json("boundary change users --until-settled --yes").await["removes"]["events"], 8);
+    assert_eq!(operator.json("boundary change users --until-settled --yes").await["removes"]["events"], 9);
     operator.until_count_is("users", 2).await;
     assert!(operator.ok("boundary create clicks --keep 90m").await.contains("for 1 hour 30 minutes"));
 }
