@@ -198,7 +198,7 @@ func (f *folding[S, E]) find(ctx context.Context) (row, text string, err error) 
 	return f.row, "", nil
 }
 
-// useStore does not wait long, because snapshots are optional (ADR 055). Some drivers ignore their context.
+// useStore does not wait long, because snapshots are optional (ADR 054). Some drivers ignore their context.
 func (f *folding[S, E]) useStore(ctx context.Context, use func(context.Context) (string, error)) (string, error) {
 	paused, timeout := &f.client.states.pausedUntil, f.client.options.RequestTimeout
 	if until, ok := paused.Load(f.Name); f.Snapshots == nil || ok && time.Now().Before(until.(time.Time)) {

@@ -39,7 +39,7 @@ impl<'a> Cached<'a> {
         Self { store: Some(store), ..self }
     }
 
-    /// Snapshots are optional, so no command waits long for them (ADR 055).
+    /// Snapshots are optional, so no command waits long for them (ADR 054).
     async fn use_store<T: Default>(
         &self,
         client: &Client,

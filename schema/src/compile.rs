@@ -140,7 +140,10 @@ impl<'j> Compiler<'j, '_> {
                 Some(Json::Boolean(are_allowed)) => !are_allowed,
                 Some(other) => return Err((other, "must be a boolean")),
             };
+        let fields = nodes[ROOT].iter().filter_map(Keyword::properties).flat_map(|object| &object.named);
+        let texts = fields.map(|(_, id)| (*id, self.found[*id].0.to_string()));
         Ok(Schema {
+            texts: texts.filter(|(_, text)| !text.contains("$ref")).collect(),
             nullable: (0..nodes.len()).filter(|id| self.dialect.is_nullable(self.found[*id].0)).collect(),
             has_former_fields: nodes
                 .iter()

@@ -129,8 +129,7 @@ fn inspect(text: &str, is_legacy: bool) -> Result<(Schema, Ignored), InvalidSche
 pub fn declared_form(text: &str) -> Result<String, InvalidSchema> {
     let text = canonical(text)?;
     let has_marked = |ignored: Ignored| MARKED.iter().any(|key| ignored.places.contains_key(*key));
-    if MARKED.iter().any(|key| text.contains(key))
-        && has_marked(inspect(&text, false)?.1)
+    if has_marked(inspect(&text, false)?.1)
         && let Json::Object(mut members) = parse(&text)?
     {
         members.push((MARKER.into(), Json::Boolean(true)));

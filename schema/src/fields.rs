@@ -118,6 +118,11 @@ impl<'a> Fields<'a, '_> {
                 let (current, former) = self.inner(claim.schema, theirs, step)?;
                 claims.extend(current.into_iter().chain(former).map(|id| Claim { id, ..*claim }));
             }
+            // Most fields are the same in all releases.
+            if let Some(text) = own.first().and_then(|id| self.fitted.texts.get(id)) {
+                self.budget.spend(claims.len() * text.len() / 256)?;
+                claims.retain(|claim| claim.schema.texts.get(&claim.id) != Some(text));
+            }
             if claims.is_empty() && !own.is_empty() && !is_container(child) {
                 continue;
             }

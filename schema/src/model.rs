@@ -1,6 +1,10 @@
 //! A compiled schema.
 
-use std::{cmp::Ordering, collections::BTreeSet, sync::Arc};
+use std::{
+    cmp::Ordering,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use crate::{
     budget::{Budget, OverBudget},
@@ -20,6 +24,8 @@ pub(crate) struct Schema {
     pub(crate) attributes: Vec<String>,
     pub(crate) refuses_other_attributes: bool,
     pub(crate) former_types: Vec<String>,
+    /// The texts of the subschemas for the root's properties, unless they have a `$ref`.
+    pub(crate) texts: BTreeMap<Id, String>,
     pub(crate) has_former_fields: bool,
     /// The subschemas that null fits whatever their keywords say, ascending.
     pub(crate) nullable: Vec<Id>,

@@ -86,7 +86,9 @@ impl Schemas {
     /// # Errors
     /// It is invalid, reaches outside itself, or exceeds a limit.
     pub fn add(&mut self, event_type: &str, text: &str, is_accepted: bool) -> Result<(), InvalidSchema> {
-        let schema = compile(text, &mut self.patterns, self.is_legacy, None)?;
+        // An earlier release may have stored our later keywords as annotations. `declared_form` checks them in new schemas.
+        let schema = compile(text, &mut self.patterns, self.is_legacy, None)
+            .or_else(|why| compile(text, &mut self.patterns, true, None).map_err(|_| why))?;
         let schema = Arc::new(Schema { event_type: event_type.to_owned(), is_accepted, ..schema });
         if schema.has_former_fields || !schema.former_types.is_empty() {
             self.renamed.extend(schema.former_types.iter().chain([&schema.event_type]).cloned());

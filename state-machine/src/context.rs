@@ -43,6 +43,8 @@ pub struct Missed {
     pub observation_index: u32,
     /// In canonical form.
     pub query: Query,
+    /// Instead, `query` replaces that of the observation, whose negations would let events with other names match.
+    pub replaces: bool,
 }
 
 /// The observations of one save, decoded and as the bytes that the log and the table of write contexts hold.
@@ -93,16 +95,27 @@ impl WriteContext {
         if missed.is_empty() {
             return self.clone();
         }
-        self.and(missed.iter().map(|Missed { observation_index, query }| {
-            let own = self.observations.get(*observation_index as usize);
-            let position = own.map_or(Position::START, |own| own.position.max(Position::START));
-            (Observation { query: query.clone(), position }, ObservationKind::After)
-        }))
+        let mut all = Vec::from_iter(self.iter().map(|(own, kind)| (own.clone(), kind)));
+        for Missed { observation_index, query, .. } in missed.iter().filter(|one| one.replaces) {
+            all.get_mut(*observation_index as usize)
+                .into_iter()
+                .for_each(|(own, _)| own.query.clone_from(query));
+        }
+        all.extend(missed.iter().filter(|one| !one.replaces).map(
+            |Missed { observation_index, query, .. }| {
+                let own = self.observations.get(*observation_index as usize);
+                let position = own.map_or(Position::START, |own| own.position.max(Position::START));
+                (Observation { query: query.clone(), position }, ObservationKind::After)
+            },
+        ));
+        Self::of_kinds(all)
     }
 
     /// The own observation for which the one at `index` of [`with_missed`](Self::with_missed) stands.
     pub fn own_index(&self, index: u32, missed: &[Missed]) -> u32 {
-        let added = (index as usize).checked_sub(self.observations.len()).and_then(|at| missed.get(at));
+        let added = (index as usize)
+            .checked_sub(self.observations.len())
+            .and_then(|at| missed.iter().filter(|one| !one.replaces).nth(at));
         added.map_or(index, |added| added.observation_index)
     }
 

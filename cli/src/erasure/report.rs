@@ -22,7 +22,7 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
         all["removed"] = report.removed.iter().map(|field| json!({"name": field.name, "events": field.events, "events_with_several": field.events_with_several})).collect();
         all["kept"] = report.kept.into();
         all["spared"] = report.spared.into();
-        (all["other_names"], all["required"]) = (report.other_names.into(), report.required.into());
+        (all["other_names"], all["warnings"]) = (report.other_names.into(), report.warnings.into());
         return output.json(&all);
     }
     let mut warnings = Vec::new();
@@ -55,9 +55,7 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
         warnings.push("where an event has several values, some may be other people's".to_owned());
     }
     warnings.extend(left(&erasure, &report));
-    warnings.extend(report.required.iter().map(|field| {
-        format!("a schema requires {field}, so applications may fail to decode those events: give the field a default")
-    }));
+    warnings.extend_from_slice(&report.warnings);
     if !report.other_names.is_empty() {
         output
             .line(format!("because of renames, the request also means {}", report.other_names.join(", ")))?;

@@ -21,6 +21,7 @@ use crate::{
         time::parse_duration,
     },
     exit::CliError,
+    explain::note_slip,
     output::{Output, note, warn},
     retention::{preview_json, report},
 };
@@ -81,10 +82,11 @@ pub(super) async fn change(client: &Client, args: ChangeArgs, output: Output) ->
         let request = ChangeGroupQueryRequest {
             boundary: name.boundary.clone(),
             name: name.name.clone(),
-            query: Some(query),
+            query: Some(query.clone()),
             confirm: yes,
         };
         let changed = client.change_group_query(request).await.map_err(|error| name.explain(error))?;
+        note_slip(client, &name.boundary, Some(&query)).await;
         if changed.dropped > 0 {
             note(format!("dropped {} from the backlog", at_least(changed.dropped, changed.is_exact)));
         }

@@ -440,8 +440,8 @@ type ErasureReport struct {
 	Changed *ErasureCounts `protobuf:"bytes,5,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Further names that the erasure covers because schemas link them to those of the request, such as `inbox of Registered`. At most 1,000.
 	OtherNames []string `protobuf:"bytes,6,rep,name=other_names,json=otherNames,proto3" json:"other_names,omitempty"`
-	// Removed fields that an accepted schema requires, such as `email of Registered`. Applications may fail to decode those events.
-	Required      []string `protobuf:"bytes,7,rep,name=required,proto3" json:"required,omitempty"`
+	// Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow.
+	Warnings      []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -518,9 +518,9 @@ func (x *ErasureReport) GetOtherNames() []string {
 	return nil
 }
 
-func (x *ErasureReport) GetRequired() []string {
+func (x *ErasureReport) GetWarnings() []string {
 	if x != nil {
-		return x.Required
+		return x.Warnings
 	}
 	return nil
 }
@@ -828,7 +828,7 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\achanged\x18\x05 \x01(\v2\x1a.tidemark.v1.ErasureCountsR\achanged\x12\x1f\n" +
 	"\vother_names\x18\x06 \x03(\tR\n" +
 	"otherNames\x12\x1a\n" +
-	"\brequired\x18\a \x03(\tR\brequired\"\x91\x01\n" +
+	"\bwarnings\x18\a \x03(\tR\bwarnings\"\x91\x01\n" +
 	"\rErasureCounts\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1a\n" +
 	"\bcontexts\x18\x02 \x01(\x04R\bcontexts\x12%\n" +

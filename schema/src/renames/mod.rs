@@ -23,6 +23,8 @@ type Names = BTreeSet<String>;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Direction {
     Later,
+    /// Also to the fields that have moved out of an object.
+    LaterWithParts,
     Former,
 }
 
@@ -34,11 +36,12 @@ pub fn may_rename(schema: &str) -> bool {
 /// `name` with its other names. `step` adds those that one rename leads to.
 fn linked(
     name: &str,
+    later: Direction,
     budget: &mut Budget,
     step: impl Fn(&str, Direction, &mut Vec<String>, &mut Budget) -> Result<(), OverBudget>,
 ) -> Result<Names, OverBudget> {
     let mut names = Names::from([name.to_owned()]);
-    for direction in [Direction::Later, Direction::Former] {
+    for direction in [later, Direction::Former] {
         let mut open = Vec::from_iter(std::mem::take(&mut names));
         while let Some(name) = open.pop() {
             budget.spend(2 + name.len() / 16)?;
@@ -101,7 +104,13 @@ impl Schema {
                     object.former.iter().filter(|(_, of)| *of == own).map(|(former, _)| former),
                 ),
                 // A former name that is a field of its own again means that field.
-                (Direction::Later, None) => object.formerly(key).map(|(later, _)| later).collect(),
+                (Direction::LaterWithParts, None) if end == name.len() => {
+                    let parts = object.former.iter().filter(|(former, _)| covers(key, former));
+                    parts.map(|(_, of)| &object.named[*of].0).collect()
+                }
+                (Direction::Later | Direction::LaterWithParts, None) => {
+                    object.formerly(key).map(|(later, _)| later).collect()
+                }
                 _ => return Ok(()),
             };
             // `a`, formerly `a.b`, does not lead on to `a.b.b`.
@@ -143,7 +152,7 @@ impl Schemas {
     }
 
     fn type_names(&self, event_type: &str, budget: &mut Budget) -> Result<Names, OverBudget> {
-        linked(event_type, budget, |name, direction, found, budget| {
+        linked(event_type, Direction::Later, budget, |name, direction, found, budget| {
             for schema in self.of_types([name]) {
                 budget.spend(1 + schema.former_types.len())?;
                 match direction {
@@ -158,13 +167,20 @@ impl Schemas {
         })
     }
 
-    /// `types`: all names of one type.
-    fn field_names(&self, types: &Names, field: &str, budget: &mut Budget) -> Result<Names, OverBudget> {
+    /// `types`: all names of one type. `with_parts`: the field stands for everything below it.
+    fn field_names(
+        &self,
+        types: &Names,
+        field: &str,
+        with_parts: bool,
+        budget: &mut Budget,
+    ) -> Result<Names, OverBudget> {
         let schemas = Vec::from_iter(types.iter().flat_map(|name| {
             self.of_types([name]).filter(move |schema| schema.event_type == *name && schema.has_former_fields)
         }));
         budget.spend(types.len())?;
-        linked(field, budget, |name, direction, found, budget| {
+        let later = if with_parts { Direction::LaterWithParts } else { Direction::Later };
+        linked(field, later, budget, |name, direction, found, budget| {
             schemas.iter().try_for_each(|schema| schema.rename(name, direction, found, budget))
         })
     }
@@ -176,7 +192,7 @@ impl Schemas {
     pub fn other_names(&self, field: &str) -> Result<BTreeMap<String, BTreeSet<String>>, OverBudget> {
         let (mut found, budget) = (BTreeMap::new(), &mut Budget::full(0));
         for event_type in &self.renamed {
-            let mut names = self.field_names(&self.type_names(event_type, budget)?, field, budget)?;
+            let mut names = self.field_names(&self.type_names(event_type, budget)?, field, false, budget)?;
             names.remove(field);
             found.extend((!names.is_empty()).then(|| (event_type.clone(), names)));
         }

@@ -6,13 +6,13 @@ use tidemark_proto::query_text::name_text;
 use tidemark_state_machine::{
     IndexDefinition, IndexField,
     context::Missed,
-    erasure::{Field, OtherNames, Request, Selection},
+    erasure::{Field, OtherNames, Request, Selection, covers, overlap},
     query::{Criterion, Operator, Query, Tag, fields::STORE_PREFIX},
 };
 
 use super::{
     Names,
-    spellings::{Beside, Spelling},
+    spellings::{Beside, Spelling, type_tag},
 };
 use crate::{
     budget::{Budget, OverBudget},
@@ -30,9 +30,34 @@ pub fn field_of(name: &str, event_type: &str) -> String {
 
 impl Spelling<'_> {
     fn new_names(&self) -> impl Iterator<Item = String> {
-        let event_type = self.changes_type().then(|| format!("the type {:.256}", self.event_type));
+        let event_type = self.changes_type().then(|| type_in_words(&self.event_type));
         event_type.into_iter().chain(self.keys.values().map(|key| field_of(key, &self.event_type)))
     }
+}
+
+fn type_in_words(event_type: &str) -> String {
+    format!("the type {event_type:.256}")
+}
+
+/// How one query differs from what it means.
+#[derive(Default)]
+struct Misread {
+    index: u32,
+    /// The events that it means, and that no query of its request asks for.
+    missed: Vec<Criterion>,
+    /// The events that it matches, but does not mean.
+    unmeant: Vec<Criterion>,
+    /// The query without those; empty if there are none.
+    narrowed: Vec<Criterion>,
+    names: Names,
+}
+
+fn as_missed(observation_index: u32, criteria: Vec<Criterion>, replaces: bool) -> Option<Missed> {
+    (!criteria.is_empty()).then(|| Missed {
+        observation_index,
+        query: Query { criteria }.into_canonical(),
+        replaces,
+    })
 }
 
 fn bytes_of(criterion: &Criterion) -> usize {
@@ -47,7 +72,7 @@ impl Budget {
 }
 
 impl Schemas {
-    /// The events that each of `queries` means, but that none of them asks for; with the names that it lacks, in words.
+    /// The events that each of `queries` misses, or matches only because a negation lacks a name; with those names, in words.
     ///
     /// # Errors
     /// They have too many spellings.
@@ -56,6 +81,29 @@ impl Schemas {
         queries: &[&Query],
         budget: &mut Budget,
     ) -> Result<Vec<(Missed, BTreeSet<String>)>, OverBudget> {
+        let misread = self.misread(queries, budget)?.into_iter();
+        Ok(misread
+            .filter_map(|one| {
+                Some((as_missed(one.index, [one.missed, one.unmeant].concat(), false)?, one.names))
+            })
+            .collect())
+    }
+
+    /// What makes the queries of a `fire_if` match the events that they mean.
+    ///
+    /// # Errors
+    /// They have too many spellings.
+    pub fn corrections(&self, queries: &[&Query]) -> Result<Vec<Missed>, OverBudget> {
+        let misread = self.misread(queries, &mut Budget::for_renames(queries))?.into_iter();
+        Ok(misread
+            .flat_map(|one| {
+                [as_missed(one.index, one.missed, false), as_missed(one.index, one.narrowed, true)]
+            })
+            .flatten()
+            .collect())
+    }
+
+    fn misread(&self, queries: &[&Query], budget: &mut Budget) -> Result<Vec<Misread>, OverBudget> {
         if !self.has_renames() {
             return Ok(Vec::new());
         }
@@ -71,34 +119,65 @@ impl Schemas {
             filed.entry(needed(criterion).min_by_key(|tag| beside[tag].len())).or_default().push(criterion);
         }
         let (mut all, mut bytes) = (Vec::new(), 0);
-        for (observation_index, query) in (0..).zip(queries) {
-            let (mut criteria, mut names) = (Vec::new(), Names::new());
+        for (index, query) in (0..).zip(queries) {
+            let (mut found, mut unchanged) = (Misread { index, ..Misread::default() }, Vec::new());
             for criterion in &query.criteria {
-                'spellings: for spelling in self.spellings(criterion, &beside, budget)? {
-                    if spelling.keys.is_empty() && !spelling.changes_type() {
-                        continue;
-                    }
-                    let spelt = spelling.criterion();
-                    for other in
-                        needed(&spelt).map(Some).chain([None]).filter_map(|tag| filed.get(&tag)).flatten()
-                    {
-                        budget.spend(1 + other.tags.len() * spelt.tags.len() / 4)?;
-                        if spelling.is_part_of(&spelt, other) {
-                            continue 'spellings;
+                let with = |more: Vec<Tag>| Criterion { tags: [criterion.tags.clone(), more].concat() };
+                // It is true unless another criterion asks for the events anyway.
+                let mut is_news =
+                    |spelling: Option<&Spelling<'_>>, spelt: &Criterion, budget: &mut Budget| {
+                        for other in
+                            needed(spelt).map(Some).chain([None]).filter_map(|tag| filed.get(&tag)).flatten()
+                        {
+                            budget.spend(1 + other.tags.len() * spelt.tags.len() / 4)?;
+                            if spelling.is_some_and(|spelling| spelling.is_part_of(spelt, other)) {
+                                return Ok(false);
+                            }
                         }
-                    }
-                    // A schema may have a name that no query can have.
-                    if (Query { criteria: vec![spelt.clone()] }).check().is_ok() {
-                        bytes += bytes_of(&spelt);
-                        (bytes <= MISSED_BYTES_MAX).then_some(()).ok_or(OverBudget)?;
-                        names.extend(spelling.new_names());
-                        criteria.push(spelt);
+                        bytes += bytes_of(spelt);
+                        // A schema may have a name that no query can have.
+                        (bytes <= MISSED_BYTES_MAX)
+                            .then(|| (Query { criteria: vec![spelt.clone()] }).check().is_ok())
+                            .ok_or(OverBudget)
+                    };
+                let mut left_out = Vec::new();
+                for event_type in self.unmeant_types(criterion, budget)? {
+                    let unmeant = with(vec![type_tag(Operator::Eq, event_type)]);
+                    if is_news(None, &unmeant, budget)? {
+                        found.names.insert(type_in_words(event_type));
+                        found.unmeant.push(unmeant);
+                        left_out.push(type_tag(Operator::Ne, event_type));
                     }
                 }
+                for spelling in self.spellings(criterion, &beside, budget)? {
+                    if !spelling.keys.is_empty() || spelling.changes_type() {
+                        let spelt = spelling.criterion();
+                        if is_news(Some(&spelling), &spelt, budget)? {
+                            found.names.extend(spelling.new_names());
+                            found.missed.push(spelt);
+                        }
+                    } else if spelling.ruled_out().next().is_some()
+                        && is_news(None, &spelling.criterion(), budget)?
+                    {
+                        for tag in spelling.ruled_out() {
+                            found.names.insert(field_of(&tag.key, &spelling.event_type));
+                            let unmeant = with(vec![spelling.type_tag(), tag]);
+                            found.unmeant.extend(is_news(None, &unmeant, budget)?.then_some(unmeant));
+                        }
+                        found.narrowed.push(spelling.criterion());
+                        left_out.push(type_tag(Operator::Ne, &spelling.event_type));
+                    }
+                }
+                if left_out.is_empty() {
+                    unchanged.push(criterion);
+                } else if !criterion.tags.iter().any(|tag| is_type(tag) && tag.operator == Operator::Eq) {
+                    found.narrowed.push(with(left_out));
+                }
             }
-            if !criteria.is_empty() {
-                all.push((Missed { observation_index, query: Query { criteria }.into_canonical() }, names));
+            if !found.narrowed.is_empty() {
+                found.narrowed.extend(unchanged.into_iter().cloned());
             }
+            all.push(found);
         }
         Ok(all)
     }
@@ -169,31 +248,51 @@ impl Schemas {
         let (mut found, budget) = (OtherNames::default(), &mut Budget::for_renames(&[&request.query]));
         let mut by_type = BTreeMap::from_iter(self.renamed.iter().map(|name| (name.clone(), Vec::new())));
         for criterion in &request.query.criteria {
+            found
+                .listed
+                .extend(self.unmeant_types(criterion, budget)?.into_iter().map(|name| type_in_words(name)));
             for spelling in self.spellings(criterion, &Beside::new(), budget)? {
-                found.listed.extend(spelling.new_names());
+                found.listed.extend(
+                    spelling
+                        .new_names()
+                        .chain(spelling.ruled_out().map(|tag| field_of(&tag.key, &spelling.event_type))),
+                );
                 by_type.entry(spelling.event_type.clone()).or_default().push(spelling.criterion());
             }
         }
         for (event_type, criteria) in by_type {
             let (types, mut selection) = (self.type_names(&event_type, budget)?, request.selection.clone());
             let Selection { fields, all_except } = &mut selection;
-            for fields in [fields, all_except].into_iter().filter(|_| !criteria.is_empty()) {
+            for (fields, keeps) in
+                [(fields, false), (all_except, true)].into_iter().filter(|_| !criteria.is_empty())
+            {
                 for Field { name, prefix } in fields.clone() {
-                    let names = self.field_names(&types, &name, budget)?.into_iter();
+                    let names = self.field_names(&types, &name, true, budget)?.into_iter();
                     for other in names.map(|name| Field { name, prefix: prefix.clone() }) {
                         budget.spend(fields.len() + other.name.len())?;
                         if !fields.contains(&other)
                             && !other.name.is_empty()
                             && !other.name.starts_with(STORE_PREFIX)
                         {
-                            found.listed.insert(field_of(&other.name, &event_type));
+                            let words = field_of(&other.name, &event_type);
+                            let back = self.field_names(&types, &other.name, true, budget)?;
+                            if covers(&other.name, &name) || !back.iter().any(|back| overlap(back, &name)) {
+                                found.ambiguous.insert(format!(
+                                    "{words} stays: it is another name of {:.256} in some events, and more or something else in others. Erase it separately",
+                                    name_text(&name)
+                                ));
+                                if !keeps {
+                                    continue;
+                                }
+                            }
+                            found.listed.insert(words);
                             fields.push(other);
                         }
                     }
                 }
             }
             for name in &request.release {
-                found.released.extend(self.field_names(&types, name, budget)?);
+                found.released.extend(self.field_names(&types, name, true, budget)?);
             }
             found.of_types.insert(event_type, (Query { criteria }, selection));
         }

@@ -35,6 +35,18 @@ fn is_negated(tag: &Tag) -> bool {
     tag.operator.predicate().negated
 }
 
+fn is_test(tag: &Tag) -> bool {
+    tag.operator.predicate().comparison == Comparison::Exists
+}
+
+fn root(name: &str) -> &str {
+    name.split_once('.').map_or(name, |(root, _)| root)
+}
+
+pub(super) fn type_tag(operator: Operator, event_type: &str) -> Tag {
+    Tag { key: StoreField::EventType.key().to_owned(), operator, value: event_type.to_owned() }
+}
+
 fn excludes(tag: &Tag) -> bool {
     is_negated(tag) != (tag.operator.predicate().comparison == Comparison::Ne)
 }
@@ -56,15 +68,34 @@ impl Schemas {
         let mut spellings = Vec::new();
         for event_type in self.meant_types(criterion, budget)? {
             let (types, mut others) = (self.type_names(&event_type, budget)?, BTreeMap::<_, Names>::new());
+            let (mut linked, mut roots) = (Vec::new(), Names::new());
             for tag in field_tags(criterion) {
-                let mut names = self.field_names(&types, &tag.key, budget)?;
+                let mut names = self.field_names(&types, &tag.key, is_test(tag), budget)?;
+                roots.extend(names.iter().filter(|_| names.len() > 1).map(|name| root(name).to_owned()));
                 names.remove(&tag.key);
                 budget.spend(names.len() * weight)?;
+                linked.push((tag, names));
+            }
+            // It asks the same, apart from how it spells the renamed fields.
+            let is_alike = |other: &Criterion| {
+                let is_respelt = |tag: &Tag| {
+                    roots.contains(root(&tag.key))
+                        && (is_negated(tag)
+                            || is_test(tag)
+                            || field_tags(criterion).any(|own| own.value == tag.value))
+                };
+                selects(other, &event_type)
+                    && other
+                        .tags
+                        .iter()
+                        .all(|tag| is_type(tag) || criterion.tags.contains(tag) || is_respelt(tag))
+            };
+            for (tag, mut names) in linked {
                 // A request that compares both names with this value knows the rename.
                 for name in names.clone() {
                     for other in beside.get(&(&*name, &*tag.value)).into_iter().flatten() {
-                        budget.spend(other.tags.len())?;
-                        if selects(other, &event_type) {
+                        budget.spend(1 + other.tags.len() * criterion.tags.len() / 4)?;
+                        if is_alike(other) {
                             names.remove(&name);
                             break;
                         }
@@ -73,11 +104,14 @@ impl Schemas {
                 let shared = field_tags(criterion).filter(|own| overlap(&own.key, &tag.key));
                 let related =
                     shared.filter_map(|own| beside.get(&(&*own.key, &*own.value))).flatten().copied();
-                for other in once(criterion).chain(related.filter(|other| selects(other, &event_type))) {
+                for other in once(criterion).chain(related) {
                     if names.is_empty() {
                         break;
                     }
-                    budget.spend(names.len() * other.tags.len())?;
+                    budget.spend(1 + (names.len() + criterion.tags.len()) * other.tags.len() / 4)?;
+                    if !std::ptr::eq(other, criterion) && !is_alike(other) {
+                        continue;
+                    }
                     // Whoever has written both names has also said how they relate.
                     names.retain(|name| {
                         !field_tags(other).any(|Tag { key, .. }| {
@@ -114,6 +148,20 @@ impl Schemas {
         Ok(spellings)
     }
 
+    /// The types that `criterion` selects although it excludes another of their names.
+    pub(super) fn unmeant_types(
+        &self,
+        criterion: &Criterion,
+        budget: &mut Budget,
+    ) -> Result<Vec<&String>, OverBudget> {
+        if !criterion.tags.iter().any(|tag| is_type(tag) && excludes(tag)) {
+            return Ok(Vec::new());
+        }
+        let meant = self.meant_types(criterion, budget)?;
+        budget.spend(self.renamed.len() * criterion.tags.len())?;
+        Ok(self.renamed.iter().filter(|name| selects(criterion, name) && !meant.contains(*name)).collect())
+    }
+
     fn meant_types(&self, criterion: &Criterion, budget: &mut Budget) -> Result<Names, OverBudget> {
         let (tags, mut meant) =
             (Vec::from_iter(criterion.tags.iter().filter(|tag| is_type(tag))), Names::new());
@@ -142,11 +190,16 @@ impl Spelling<'_> {
     }
 
     pub(super) fn type_tag(&self) -> Tag {
-        Tag {
-            key: StoreField::EventType.key().to_owned(),
-            operator: Operator::Eq,
-            value: self.event_type.clone(),
-        }
+        type_tag(Operator::Eq, &self.event_type)
+    }
+
+    /// What the negations of the criterion rule out under other names.
+    pub(super) fn ruled_out(&self) -> impl Iterator<Item = Tag> {
+        field_tags(self.original).filter(|tag| is_negated(tag)).flat_map(|tag| {
+            let operator = Predicate { by_name: true, negated: false, ..tag.operator.predicate() }.into();
+            let names = self.others.get(&*tag.key).into_iter().flatten();
+            names.map(move |name| Tag { key: name.clone(), operator, value: tag.value.clone() })
+        })
     }
 
     /// `tag` under the chosen name.

@@ -5,6 +5,7 @@
 mod dialects;
 mod inference;
 mod limits;
+mod renames;
 mod strict;
 mod validation;
 

@@ -80,7 +80,7 @@ pub(crate) fn to_listed(row: ErasureRow, state: ErasureState, archive: &ArchiveR
     v1::Erasure { archived, archived_until, ..to_message(row, Some(state)) }
 }
 
-pub(crate) fn to_response(erasure: v1::Erasure, report: &Report, required: Vec<String>) -> v1::EraseResponse {
+pub(crate) fn to_response(erasure: v1::Erasure, report: &Report, warnings: Vec<String>) -> v1::EraseResponse {
     let removed = report.removed.iter().map(|(name, counted)| v1::RemovedField {
         name: shown(name),
         events: counted.events,
@@ -93,7 +93,7 @@ pub(crate) fn to_response(erasure: v1::Erasure, report: &Report, required: Vec<S
         removed: removed.collect(),
         kept: kept.collect(),
         other_names: report.other_names.clone(),
-        required,
+        warnings,
         spared: report.spared,
         changed: Some(v1::ErasureCounts { events, contexts, dropped_events, parked_reasons }),
     };

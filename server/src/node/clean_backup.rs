@@ -129,7 +129,7 @@ pub(super) fn erase(
         convert::to_response(
             convert::to_message(convert::to_row(request, report.counts), Some(ErasureState::Finished)),
             &report,
-            renames::required(&report, &schemas),
+            renames::warnings(&report, &schemas),
         )
     }))
 }

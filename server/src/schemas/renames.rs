@@ -33,9 +33,7 @@ pub(crate) fn of(row: &SchemasRow) -> Schemas {
 
 /// Nothing: the `fire_if` has too many spellings.
 fn missed_by(fire_if: &WriteContext, renames: &Schemas) -> Option<Vec<Missed>> {
-    let queries = Vec::from_iter(queries(fire_if));
-    let found = renames.missed(&queries, &mut Budget::for_renames(&queries)).ok()?;
-    Some(found.into_iter().map(|(missed, _)| missed).collect())
+    renames.corrections(&Vec::from_iter(queries(fire_if))).ok()
 }
 
 /// `more`: the schemas of a replayed request.
@@ -57,14 +55,18 @@ pub(crate) fn erasure_planner(
     Ok(Planner::with_other_names(request, others))
 }
 
-/// The removed fields that an accepted schema requires, in words.
-pub(crate) fn required(report: &Report, row: &SchemasRow) -> Vec<String> {
+/// About the renames that an erasure cannot follow, and the removed fields that an accepted schema requires.
+pub(crate) fn warnings(report: &Report, row: &SchemasRow) -> Vec<String> {
     let (schemas, mut budget) = (for_names(row, |_| true), Budget::full(0));
     let required = report
         .removed_from
         .iter()
         .filter(|(event_type, name)| schemas.requires(event_type, name, &mut budget));
-    required.map(|(event_type, name)| tidemark_schema::field_of(name, event_type)).collect()
+    let required = required.map(|(event_type, name)| {
+        let field = tidemark_schema::field_of(name, event_type);
+        format!("a schema requires {field}, so applications may fail to decode those events: give the field a default")
+    });
+    report.ambiguous.iter().cloned().chain(required).collect()
 }
 
 /// With the boundary's latest change.

@@ -238,6 +238,14 @@ impl Rules {
         Some(wording::slip(&self.name, &slip))
     }
 
+    /// Why a group with `query` needs a confirmation in a queue.
+    pub(crate) fn loss_in_queue(&self, query: Option<&Query>) -> Option<String> {
+        let misses = self.lacking_names(query?)?;
+        Some(format!(
+            "the query {misses}, and retention removes what no group wants. Nothing was changed: add that name, or confirm the loss"
+        ))
+    }
+
     /// Says which renamed names `query` lacks, as a predicate.
     pub(crate) fn lacking_names(&self, query: &Query) -> Option<String> {
         wording::misses(&self.schemas.lacking_names(query))

@@ -94,10 +94,12 @@ impl Resolution {
                 })
             }
         };
-        let missed = self.missed.iter().map(|Missed { observation_index, query }| record::MissedEvents {
-            observation_index: *observation_index,
-            query: Some(query_to_record(query)),
-        });
+        let missed =
+            self.missed.iter().map(|Missed { observation_index, query, replaces }| record::MissedEvents {
+                observation_index: *observation_index,
+                query: Some(query_to_record(query)),
+                replaces: *replaces,
+            });
         record::Resolution {
             missed: missed.collect(),
             boundary_hash: self.event.boundary.0,
@@ -118,10 +120,15 @@ impl Resolution {
                 actual: position_from_record(refuted.actual.ok_or(Malformed::Resolution)?),
             },
         };
-        let missed =
-            resolution.missed.into_iter().map(|record::MissedEvents { observation_index, query }| {
-                Ok(Missed { observation_index, query: query_from_record(query.unwrap_or_default())? })
-            });
+        let missed = resolution.missed.into_iter().map(
+            |record::MissedEvents { observation_index, query, replaces }| {
+                Ok(Missed {
+                    observation_index,
+                    replaces,
+                    query: query_from_record(query.unwrap_or_default())?,
+                })
+            },
+        );
         Ok(Self { event, verdict, missed: missed.collect::<Result<_, Malformed>>()? })
     }
 }

@@ -1,8 +1,10 @@
 //! Which events a reader has yet to handle, and how a change of a group would alter that.
 
-use tidemark_storage::{Direction, Position, Read};
+use tidemark_storage::{Direction, EventKey, Position, Read};
 
-use super::{GROUPS_MAX, Group, GroupProgress, Unfinished, groups, progress, retries, settled, unfinished};
+use super::{
+    GROUPS_MAX, Group, GroupProgress, Unfinished, groups, parked, progress, retries, settled, unfinished,
+};
 use crate::{
     boundary::Boundary,
     fault::Fault,
@@ -149,6 +151,25 @@ impl Backlog {
                 );
             })?;
         Ok(dropped)
+    }
+
+    /// The parked and retrying events that a rewind to `to` would forget, because the query no longer matches them.
+    pub fn count_forgotten(&self, source: &(impl Read + ?Sized), to: Position) -> Result<u64, Fault> {
+        let Some((group, _)) =
+            self.group.as_ref().filter(|(group, _)| group.original.is_some() && self.query.is_some())
+        else {
+            return Ok(0);
+        };
+        let parked = parked(source, &group.life, to, usize::MAX)?.parked.into_iter().map(|one| one.position);
+        let (waiting, clock_ms) =
+            (retries(source, &group.life)?.into_iter().map(|one| one.position), read::clock_ms(source)?);
+        parked.chain(waiting).filter(|position| *position > to).try_fold(0, |count, position| {
+            let event = Event::read(source, EventKey::at(group.life.boundary, position))?;
+            let is_lost = |event: &Event| {
+                !self.matches(event) && event.stored.expires_at_ms.is_none_or(|at| at > clock_ms)
+            };
+            Ok(count + u64::from(event.is_some_and(|(event, _)| is_lost(&event))))
+        })
     }
 
     /// The events that only `query` matches, and that the group has passed. It counts the newest first.

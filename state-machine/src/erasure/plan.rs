@@ -137,8 +137,12 @@ impl Planner {
         // With a time in the future, new saves could keep it from ending.
         self.request.until_ms = self.request.until_ms.min(read::clock_ms(view)?);
         let reach = Reach::new(&boundary.definition.name, &self.scope.joint);
-        let other_names = self.others.listed.iter().take(LISTED_MAX).cloned().collect();
-        let found = Found { report: Report { reach, other_names, ..Report::default() }, ..Found::default() };
+        let [other_names, ambiguous] = [&self.others.listed, &self.others.ambiguous]
+            .map(|all| all.iter().take(LISTED_MAX).cloned().collect());
+        let found = Found {
+            report: Report { reach, other_names, ambiguous, ..Report::default() },
+            ..Found::default()
+        };
         let mut search = Search { planner: self, view, boundary, found };
         let rows = |table| (view, tables::boundary_range(table, boundary.hash()));
         visit(rows(tables::EVENTS), budget, |key, value| search.event(key, value))?;
@@ -436,7 +440,12 @@ impl Search<'_> {
     fn is_erased(&self, tag: &Tag) -> bool {
         match self.planner.scope.joint.affects(tag) {
             [true, true] => true,
-            [false, false] => false,
+            // Some types keep it as another name of what stays, and the others do not.
+            [false, false] => {
+                !self.planner.others.of_types.is_empty()
+                    && self.planner.request.selection.affects(tag).contains(&true)
+                    && self.found.report.touches(&tag.key)
+            }
             // `@data` is named, so the matches tell where the name is.
             _ => {
                 self.found.report.touches(&tag.key)

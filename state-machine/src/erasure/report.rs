@@ -32,6 +32,8 @@ pub struct Report {
     pub removed_from: BTreeSet<(String, String)>,
     /// The names that renames have added, in words.
     pub other_names: Vec<String>,
+    /// Sentences about the renames that it cannot follow.
+    pub ambiguous: Vec<String>,
     /// Removed names that are in use and not released, each with one of its users.
     pub in_use: BTreeMap<String, String>,
     /// Kind and name of the places that stay, and contain a removed value.

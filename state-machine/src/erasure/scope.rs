@@ -25,6 +25,8 @@ pub struct OtherNames {
     pub released: BTreeSet<String>,
     /// The added names, in words.
     pub listed: BTreeSet<String>,
+    /// Sentences about the names that also mean something else.
+    pub ambiguous: BTreeSet<String>,
     /// A pending event also depends on the events that its `fire_if` misses.
     pub find_missed: Option<FindMissed>,
 }
@@ -33,7 +35,7 @@ pub(super) struct Scope {
     /// That of the request comes first.
     pub(super) parts: Vec<(Option<Matcher>, Selection)>,
     by_type: BTreeMap<String, usize>,
-    /// Has the names of all parts, for conditions, which need not name a type.
+    /// Has the names of all parts.
     pub(super) joint: Selection,
 }
 

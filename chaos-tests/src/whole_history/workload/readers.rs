@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
-use tidemark_proto::v1::{
-    self, consume_request, consume_response::Item, delete_position_request::Owner, settle_request::Verdict,
+use tidemark_proto::{
+    ApiError,
+    v1::{
+        self, consume_request, consume_response::Item, delete_position_request::Owner,
+        settle_request::Verdict,
+    },
 };
 use tokio::time::{sleep, timeout};
 
@@ -114,7 +118,12 @@ impl<S: Site> Shop<'_, S> {
                     after_position: START,
                     since: None,
                 };
-                self.manage(request).await?;
+                match self.ask(&self.manager, request).await? {
+                    Err(ApiError::InvalidRequest { why, .. }) if why.contains("would forget") => {
+                        return Ok(());
+                    }
+                    other => other.map_err(|error| format!("a rewind is refused: {error}"))?,
+                };
                 (Command::Rewind(reader), 0)
             }
             8 => {

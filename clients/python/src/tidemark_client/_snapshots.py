@@ -1,4 +1,4 @@
-"""The snapshots of cached models. They are optional, so no command waits long for their store (ADR 055)."""
+"""The snapshots of cached models. They are optional, so no command waits long for their store (ADR 054)."""
 
 import asyncio
 import inspect

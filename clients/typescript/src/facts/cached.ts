@@ -161,7 +161,7 @@ export class Folding extends History {
     return { name: this.name, record: "" };
   }
 
-  /** Snapshots are optional, so no command waits long for them (ADR 055). */
+  /** Snapshots are optional, so no command waits long for them (ADR 054). */
   private async useStore<T>(use: (store: Store<unknown>) => Promise<T>): Promise<T | undefined> {
     const { name, store } = this.facts.cached;
     const { requestTimeoutMs } = this.reading.cluster.settings;

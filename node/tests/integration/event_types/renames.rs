@@ -126,3 +126,31 @@ async fn an_erasure_covers_all_names_of_a_type_also_in_a_copy_from_before_the_re
         assert!(!left.contains("ann@") && left.matches("kept-").count() == 3, "{left}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rename_excuses_no_loss_in_a_queue_and_no_name_in_use() {
+    let (shell, _server) = Shell::with_server().await;
+    shell
+        .ok(&format!("{BEFORE}; {STRICT}; {RENAME}; tidemark boundary change b --until-settled --yes"))
+        .await;
+    shell
+        .fails("tidemark group create b g --query @type=Paid", "misses the events with the type Captured")
+        .await;
+    shell
+        .fails(
+            "tidemark group create b g --max-attempts 1; tidemark group change b g --query @type=Paid",
+            "confirm the loss",
+        )
+        .await;
+    shell
+        .ok("tidemark put b Overdue order=o-1 ref=unique --expect 'none: @type=Overdue and ref=unique'")
+        .await;
+    shell.fails("tidemark erase b order=o-1 --all-except order", "--release ref").await;
+    shell.run("tidemark consume b --group g --limit 1 --exec false").await;
+    shell
+        .fails(
+            "tidemark group change b g --query @type=Paid --yes; tidemark group rewind b g --all",
+            "would forget 1 event",
+        )
+        .await;
+}

@@ -13931,9 +13931,9 @@ pub struct ErasureReport {
     /// Further names that the erasure covers because schemas link them to those of the request, such as `inbox of Registered`. At most 1,000.
     #[prost(string, repeated, tag = "6")]
     pub other_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Removed fields that an accepted schema requires, such as `email of Registered`. Applications may fail to decode those events.
+    /// Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow.
     #[prost(string, repeated, tag = "7")]
-    pub required: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// As the fields of `Erasure`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

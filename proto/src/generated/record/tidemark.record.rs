@@ -525,6 +525,9 @@ pub struct MissedEvents {
     pub observation_index: u32,
     #[prost(message, optional, tag = "2")]
     pub query: ::core::option::Option<Query>,
+    /// Instead, the query replaces that of the observation, whose negations would let events with other names match.
+    #[prost(bool, tag = "3")]
+    pub replaces: bool,
 }
 /// An observation that does not hold.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -79,8 +79,8 @@ impl Api {
         let (own, more) = (Arc::clone(&schemas), request.schemas.clone());
         let planner = self.environment.blocking(move || renames::erasure_planner(valid, &own, &more)).await?;
         let (planner, Plan { steps, report }) = self.plan_erasure(planner, &boundary).await?;
-        let (required, mut report) =
-            self.environment.blocking(move || (renames::required(&report, &schemas), report)).await;
+        let (warnings, mut report) =
+            self.environment.blocking(move || (renames::warnings(&report, &schemas), report)).await;
         let before = known.as_ref().map(|(row, _)| row.clone());
         let is_finished = before.as_ref().is_some_and(|row| row.finished_at.is_some());
         let is_done = is_finished && steps.is_empty();
@@ -117,7 +117,7 @@ impl Api {
                 convert::to_message(finished, Some(ErasureState::Finished))
             }
         };
-        Ok(convert::to_response(erasure, &report, required))
+        Ok(convert::to_response(erasure, &report, warnings))
     }
 
     async fn stored_erasure(

@@ -5,6 +5,7 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     AppendOutcome, Boundary,
+    boundary::Retention,
     catalog::schemas::{self, SchemaMode, SchemasRow},
     command::AppendRequest,
     query::Query,
@@ -95,6 +96,23 @@ impl Api {
             find(rules).map_or(Ok(()), |(field, why)| Err(refusal(field, &why)))
         });
         check.await
+    }
+
+    /// Refuses the query of a group in a strict queue if it lacks a renamed name.
+    pub(in crate::api) async fn refuse_lacking_names(
+        &self,
+        name: &str,
+        query: Option<Query>,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        let is_strict_queue = |known: &Arc<Boundary>| {
+            (known.schema_mode, known.definition.retention) == (SchemaMode::Strict, Retention::UntilSettled)
+        };
+        let Some(boundary) = self.catalog.get(name).filter(is_strict_queue) else { return Ok(()) };
+        let loss = self
+            .validator
+            .with_rules(&boundary, deadline, move |rules, _| Ok(rules.loss_in_queue(query.as_ref())));
+        loss.await?.map_or(Ok(()), |why| Err(ApiError::invalid("confirm", why)))
     }
 
     /// Apply takes any string for a schema, and one that does not compile would refuse every append.

@@ -123,7 +123,11 @@ impl Api {
         checked.await?;
         let Some(start) = start else { return Ok((after, None)) };
         let release = Release::NewGroup { query: wanted.definition.query.clone(), start };
-        Ok((Some(start), self.announce(&wanted.boundary, release, is_confirmed, deadline).await?))
+        let removes = self.announce(&wanted.boundary, release, is_confirmed, deadline).await?;
+        if !is_confirmed {
+            self.refuse_lacking_names(&wanted.boundary, wanted.definition.query.clone(), deadline).await?;
+        }
+        Ok((Some(start), removes))
     }
 
     async fn ensure_group_in(

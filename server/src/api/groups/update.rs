@@ -64,9 +64,18 @@ impl Api {
         if let RewindTarget::After(position) = target {
             self.reads.check_survived(&request.boundary, position, deadline).await?;
         }
-        let plan = move |snapshot: &dyn Snapshot, known: &Boundary, _, update: &mut UpdateGroup| {
-            update.rewind_to = Some(target.position(snapshot, known)?);
-            Ok(Ok(()))
+        let plan = move |snapshot: &dyn Snapshot,
+                         known: &Boundary,
+                         backlog: Backlog,
+                         update: &mut UpdateGroup| {
+            let to = *update.rewind_to.insert(target.position(snapshot, known)?);
+            let forgotten = backlog.count_forgotten(snapshot, to)?;
+            let why = format!(
+                "the rewind would forget {}, parked or retrying, that the group's query no longer matches. Nothing was changed: \
+                 replay or purge them, or widen the query",
+                at_least(forgotten, true)
+            );
+            Ok(if forgotten == 0 { Ok(()) } else { Err(ApiError::invalid("after_position", why)) })
         };
         let (group, ()) = self.update_group(&request.boundary, &request.name, plan, deadline).await?;
         Ok(v1::RewindGroupResponse {
@@ -106,6 +115,11 @@ impl Api {
     ) -> Result<(Group, Counted, Counted), ApiError> {
         let checked = query.clone();
         self.refuse_slip(boundary, deadline, move |rules| Some(("query", rules.slip_of(&checked?)?))).await?;
+        let lacking = if is_confirmed {
+            None
+        } else {
+            self.refuse_lacking_names(boundary, query.clone(), deadline).await.err()
+        };
         let (budgets, what) = (self.reads.read_budgets(), format!("the group {name} of {boundary}"));
         let plan = move |snapshot: &dyn Snapshot,
                          known: &Boundary,
@@ -121,6 +135,9 @@ impl Api {
                 return Ok(Err(ApiError::invalid("confirm", why)));
             }
             update.changes_query = update.definition.query != query;
+            if let Some(refusal) = lacking.clone().filter(|_| update.changes_query) {
+                return Ok(Err(refusal));
+            }
             update.definition.query.clone_from(&query);
             Ok(Ok((dropped, backlog.count_passed(snapshot, known, query.as_ref(), &mut budgets())?)))
         };

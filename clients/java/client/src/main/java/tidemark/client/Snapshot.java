@@ -7,7 +7,7 @@ import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
-/** The row of a cached state. It is optional, so no command waits long for its store (ADR 055). */
+/** The row of a cached state. It is optional, so no command waits long for its store (ADR 054). */
 record Snapshot(Calls calls, Cached<?> cached, String formerName) {
   private record Row(String name, String record) {}
 
