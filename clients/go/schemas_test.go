@@ -96,6 +96,7 @@ func TestWhatIsStoredFitsItsSchema(t *testing.T) {
 }
 
 type quoted[T any] struct {
+	//lint:ignore SA5008 The check cannot see the type arguments.
 	Value T `json:"value,string"`
 }
 

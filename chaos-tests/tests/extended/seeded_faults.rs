@@ -65,7 +65,7 @@ fn a_missing_tail_check_gives_one_name_to_two() {
 
 #[test]
 fn a_frontier_that_is_one_event_ahead_hides_that_event() {
-    caught(25, &["frontier-late"], &["contexts_held"]);
+    caught(51, &["frontier-late"], &["contexts_held"]);
 }
 
 #[test]

@@ -156,7 +156,7 @@ impl Schemas {
                             found.names.extend(spelling.new_names());
                             found.missed.push(spelt);
                         }
-                    } else if spelling.ruled_out().next().is_some()
+                    } else if spelling.negates_unaware(&beside, budget)?
                         && is_news(None, &spelling.criterion(), budget)?
                     {
                         for tag in spelling.ruled_out() {

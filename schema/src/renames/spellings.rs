@@ -202,6 +202,32 @@ impl Spelling<'_> {
         })
     }
 
+    /// Whether a negation lacks a name that its request has nowhere for this type.
+    pub(super) fn negates_unaware(
+        &self,
+        beside: &Beside<'_>,
+        budget: &mut Budget,
+    ) -> Result<bool, OverBudget> {
+        'names: for Tag { key: name, .. } in self.ruled_out() {
+            let parents = name.match_indices('.').map(|(dot, _)| &name[..dot]);
+            let others = parents.filter(|parent| !self.others.keys().any(|own| covers(parent, own)));
+            for known in once(&*name).chain(others) {
+                for ((key, _), criteria) in
+                    beside.range((known, "")..).take_while(|((key, _), _)| key.starts_with(known))
+                {
+                    for other in criteria {
+                        budget.spend(other.tags.len())?;
+                        if overlap(key, &name) && selects(other, &self.event_type) {
+                            continue 'names;
+                        }
+                    }
+                }
+            }
+            return Ok(true);
+        }
+        Ok(false)
+    }
+
     /// `tag` under the chosen name.
     pub(super) fn tag(&self, tag: &Tag) -> Tag {
         self.keys.get(&*tag.key).map_or_else(|| tag.clone(), |key| with_key(tag, key))
