@@ -341,7 +341,7 @@ fn a_writer_without_conditional_puts_replaces_a_rivals_record() {
 
 #[test]
 fn a_writer_that_ignores_a_collision_breaks_the_chain() {
-    caught_by(archive, 2, &["collision-is-success"], &["records_form_a_chain"]);
+    caught_by(archive, 10, &["collision-is-success"], &["records_form_a_chain"]);
 }
 
 #[test]

@@ -30,6 +30,8 @@ use crate::{
     workloads::{ATTEMPT, Nodes},
 };
 
+type NamedBytes = (String, Vec<u8>);
+
 const SEGMENT_BYTES: u32 = 16 << 10;
 const DISTURBANCE: Duration = Duration::from_millis(1_500);
 
@@ -89,7 +91,7 @@ impl SimulatedSite {
         }
     }
 
-    fn read_disks(&self) -> Result<Vec<(String, Vec<u8>)>, Box<dyn Error>> {
+    fn read_disks(&self) -> Result<Vec<NamedBytes>, Box<dyn Error>> {
         let (mut files, log) = (Vec::new(), Path::new(DATA_DIR).join("log"));
         for (id, running) in self.nodes().running() {
             running.raft.database().snapshot()?.copy(&KeyRange::ALL, &mut |key, value| {
