@@ -105,6 +105,11 @@ func (quoted[T]) EventType() string { return "Held" }
 func TestWhatFitsIsDecodedUnchangedAndWhatIsWrittenFits(t *testing.T) {
 	t.Parallel()
 	forms := testkit.Vectors[struct{ Forms []string }](t, "typed.json").Forms
+	for _, form := range forms {
+		if _, isInteger := new(big.Int).SetString(form, 10); isInteger {
+			forms = append(forms, `"`+form+`"`, `{"`+form+`":1}`)
+		}
+	}
 	parsed := func(text string) (value any) {
 		_ = json.Unmarshal([]byte(text), &value)
 		return value
@@ -113,6 +118,7 @@ func TestWhatFitsIsDecodedUnchangedAndWhatIsWrittenFits(t *testing.T) {
 		held[int8]{}, held[uint8]{}, held[int64]{}, held[uint64]{}, held[float32]{}, held[float64]{}, held[*big.Int]{},
 		held[time.Time]{}, held[*time.Time]{}, held[[]time.Time]{}, held[time.Duration]{}, held[uuid.UUID]{}, held[[]byte]{},
 		held[[2]int]{}, held[map[int]int]{}, held[map[string]time.Time]{}, quoted[uint8]{}, quoted[bool]{},
+		quoted[int8]{}, quoted[int64]{}, quoted[uint64]{}, held[map[int8]int]{},
 	} {
 		f := tidemarktest.New(t).Strict(event)
 		fitting := func(texts []string) []string {

@@ -33,9 +33,9 @@ func pinOf(t reflect.Type, stored string, parents []reflect.Type) keywords {
 	case stored == "number" && kind == reflect.Float64:
 		return keywords{"minimum": -math.MaxFloat64, "maximum": math.MaxFloat64}
 	case zero.CanInt():
-		return keywords{"pattern": fmt.Sprintf(`^(0|-?[1-9]\d{0,%d})$`, (t.Bits()-1)*3/10)}
+		return keywords{"pattern": fmt.Sprintf(`^(0|-?(%s)|%d)$`, upTo(math.MaxInt64>>(64-t.Bits())), int64(-1)<<(t.Bits()-1))}
 	case zero.CanUint():
-		return keywords{"pattern": fmt.Sprintf(`^(0|[1-9]\d{0,%d})$`, t.Bits()*3/10)}
+		return keywords{"pattern": fmt.Sprintf(`^(0|%s)$`, upTo(math.MaxUint64>>(64-t.Bits())))}
 	case stored == "string" && kind == reflect.Bool:
 		return keywords{"pattern": `^(true|false)$`}
 	case stored == "string" && kind == reflect.Slice:
@@ -50,6 +50,18 @@ func pinOf(t reflect.Type, stored string, parents []reflect.Type) keywords {
 		}
 	}
 	return nil
+}
+
+// upTo returns a pattern for the numbers from 1 to limit.
+func upTo(limit uint64) string {
+	digits := fmt.Sprint(limit)
+	pattern := fmt.Sprintf(`%s|[1-9]\d{0,%d}`, digits, len(digits)-2)
+	for i, lowest := 0, byte('1'); i < len(digits); i, lowest = i+1, '0' {
+		if digits[i] > lowest {
+			pattern += fmt.Sprintf(`|%s[%c-%c]\d{%d}`, digits[:i], lowest, digits[i]-1, len(digits)-i-1)
+		}
+	}
+	return pattern
 }
 
 // timeAsWritten is the form of the times that [storedForm] does not reach.

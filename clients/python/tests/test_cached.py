@@ -141,3 +141,22 @@ def test_a_scenario_fails_if_the_cache_changes_a_state(tidemark):
     opened = ["open"]
     with pytest.raises(AssertionError, match="but a plain fold"):
         when([], lambda state, _: ["closed"] if state is opened else opened)
+
+
+def test_a_kept_pydantic_model_knows_which_fields_were_set(client, boundary):
+    class Cart(pydantic.BaseModel):
+        note: str = ""
+        totals: list[Total] = []
+
+    def evolve(cart, event):
+        folded.append(event)
+        cart.note = "\t"
+        cart.totals.extend([Total(), Total(amount=0)])
+        return cart
+
+    client.save(boundary, Paid(Decimal(1)))
+    folded, model = [], select(Paid).fold(Cart(), evolve, Cached("m", 1))
+    for _ in range(2):
+        cart = client.state(boundary, model)
+        assert [one.model_fields_set for one in (cart, *cart.totals)] == [{"note"}, set(), {"amount"}]
+    assert len(folded) == 1

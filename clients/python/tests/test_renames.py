@@ -3,8 +3,9 @@ and an erasure left the address under its other name."""
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, make_dataclass
 from datetime import UTC, datetime
+from typing import Annotated, Generic, NamedTuple, TypedDict, TypeVar
 
 import pydantic
 import pytest
@@ -22,7 +23,7 @@ from payments import (
 )
 from waiting import wait_until
 
-from tidemark_client import ApiError, Event, new_event, select
+from tidemark_client import ApiError, Event, Formerly, new_event, select
 
 ADDRESS = "7 Mill Lane"
 # The releases that run side by side, step by step.
@@ -127,3 +128,32 @@ def test_stored_names_apply_at_any_depth_except_within_pydantic():
     assert select(Settled).decode(Event("Settled", b'{"all":[{"order":"a","ship_to":"x"}]}')) == event
     with pytest.raises(ValueError, match="use a model with an alias"):
         new_event(Wrapped(payment=CapturedInCode("a")))
+
+
+def test_renames_apply_within_typed_dicts_named_tuples_and_generics():
+    T = TypeVar("T")
+
+    @dataclass
+    class Line:
+        count: int = field(default=0, metadata={"stored_as": "n"})
+        price: Annotated[int, Formerly("cost")] = 0
+
+    class Keyed(TypedDict):
+        line: Line
+
+    class Row(NamedTuple):
+        line: Line
+
+    @dataclass
+    class Page(Generic[T]):
+        first: T
+        rest: list[T]
+
+    line = Line(2, 3)
+    for hint, text, expected in [
+        (Keyed, '{"line":@}', {"line": line}),
+        (Row, "[@]", Row(line)),
+        (Page[Line], '{"first":@,"rest":[@]}', Page(line, [line])),
+    ]:
+        event = Event("Held", f'{{"value":{text}}}'.replace("@", '{"n":2,"cost":3}').encode())
+        assert select(make_dataclass("Held", [("value", hint)])).decode(event).value == expected

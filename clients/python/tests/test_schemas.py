@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, make_dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict
 from uuid import UUID, uuid4
 
 import pydantic
@@ -104,8 +104,19 @@ class Closed(pydantic.BaseModel, extra="forbid"):
     n: int
 
 
+class Keyed(TypedDict):
+    n: int
+    other: "NotRequired[datetime]"
+
+
+class Pair(NamedTuple):
+    n: int
+    name: str
+
+
 HINTS = [int, float, Decimal, datetime, date, time, timedelta, UUID, Literal[1, 2], datetime | None, list[datetime]]
 HINTS += [tuple[int, int] | None, tuple[int], dict[int, int], dict[date, int], dict[str, datetime], dict, Closed]
+HINTS += [Keyed, Pair | None]
 LIMITED = [Annotated[int, pydantic.Field(gt=0, le=255)], Annotated[str, pydantic.Field(min_length=1, max_length=2)]]
 
 

@@ -48,8 +48,7 @@ import { checkNames, checkSurplus } from "./slips.js";
 import { commitPosition, type SubscribeOptions, Subscription } from "./subscription.js";
 import type { Events, Schemas } from "./typed.js";
 import * as v1 from "./v1/index.js";
-import type { DeliveredWork, WorkerOptions } from "./work.js";
-import { claimStep } from "./work.js";
+import { claimStep, type DeliveredWork, type WorkerOptions } from "./work.js";
 import { Worker } from "./worker.js";
 
 /** A client of one cluster. One is enough for a whole process. */

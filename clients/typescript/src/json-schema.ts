@@ -1,6 +1,6 @@
 // Derives the JSON Schema of what is stored for an event type, from the Standard JSON Schema of its validator.
 
-import { Probe } from "./probe.js";
+import type { Probe } from "./probe.js";
 import { isObject } from "./stored.js";
 import { type StoredField, Untranslatable } from "./stored-field.js";
 import { pinned, storedFormOf, unpinned } from "./stored-forms.js";
@@ -21,7 +21,8 @@ export function storedSchema(root: JsonSchema, fields: Fields): JsonSchema {
   function stored(given: unknown, path: string | undefined, probes: Probe[], parents: JsonSchema[]): JsonSchema {
     if (!isObject(given) || parents.includes(given)) return {};
     const inner = (schema: unknown, at?: string, by: Probe[] = []) => stored(schema, at, by, [...parents, given]);
-    const below = (key: PropertyKey) => probes.map(({ schema, keys }) => new Probe(schema, [...keys, key]));
+    const tuple: unknown[] = Array.isArray(given.prefixItems) ? given.prefixItems : [];
+    const below = (key: PropertyKey) => probes.map((probe) => probe.below(key, tuple.length));
     if (typeof given.$ref === "string")
       return inner(Object(root.$defs)[given.$ref.replace("#/$defs/", "")], path, probes);
     const each = (parts: unknown) => {
@@ -46,7 +47,8 @@ export function storedSchema(root: JsonSchema, fields: Fields): JsonSchema {
       const keys = Object(given.propertyNames).type === "string" ? inner(given.propertyNames) : undefined;
       return pinned(schema, {
         ...storedFormOf(given, probes),
-        prefixItems: Object(given.prefixItems).length ? [given.prefixItems].flat().map((one) => inner(one)) : undefined,
+        prefixItems: tuple.length ? tuple.map((one, at) => inner(one, undefined, below(at))) : undefined,
+        items: tuple.length && given.items ? inner(given.items, undefined, below(tuple.length)) : undefined,
         propertyNames: JSON.stringify(keys) === '{"type":"string"}' ? undefined : keys,
       });
     }

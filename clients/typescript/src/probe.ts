@@ -26,6 +26,13 @@ export class Probe {
     private readonly parent?: { schema: Schema; key: string },
   ) {}
 
+  /** `length` is that of a tuple, which is refused as a whole if it is too short. */
+  below(key: PropertyKey, length = 0): Probe {
+    const probe = new Probe(this.schema, [...this.keys, key]);
+    if (length > 0) probe.#rest = validRest(this.schema, [...this.keys, length - 1]);
+    return probe;
+  }
+
   /** A promise if the schema is asynchronous. Zod also gives one if a transformation throws. */
   read(stored: unknown): Reading | Promise<Reading> {
     if (this.keys.length > 0) this.#rest ??= validRest(this.schema, this.keys);
@@ -128,7 +135,10 @@ function resultOf(schema: Schema, input: unknown): Result | Promise<Result> {
 function withValue(data: unknown, keys: readonly PropertyKey[], value: unknown): unknown {
   const [key] = keys;
   if (key === undefined) return value;
-  if (typeof key === "number") return [withValue(Array.isArray(data) ? data[0] : undefined, keys.slice(1), value)];
+  if (typeof key === "number") {
+    const items = Array.isArray(data) ? [...data] : [];
+    return Object.assign(items, { [key]: withValue(items[key], keys.slice(1), value) });
+  }
   const { [key]: old, ...others }: Record<PropertyKey, unknown> = isObject(data) ? data : {};
   const inner = withValue(old, keys.slice(1), value);
   return inner === undefined ? others : { ...others, [key]: inner };

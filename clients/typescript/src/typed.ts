@@ -44,7 +44,7 @@ export interface Versions<Field extends string = string> {
    * the first of the current name and these that has a value, and `where` does the same.
    */
   formerFields?: { [Name in Field]?: readonly string[] };
-  /** Returns the data in its current form. Selections do not see what it does, so rename a field with `formerFields`. */
+  /** Returns the data as it is stored today. Selections do not see what it does, so rename a field with `formerFields`. */
   upcast?: (data: Record<string, unknown>, stored: Event) => object;
 }
 

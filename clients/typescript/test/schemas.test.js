@@ -96,11 +96,13 @@ test("what fits is decoded unchanged, and what is written fits", async (t) => {
     ...[time, time.optional(), time.nullable(), z.array(time), z.record(z.string(), time), z.literal("ab").or(time)],
     ...[z.iso.datetime().transform((text) => new Date(text)), z.iso.date(), z.uuid(), z.string().min(1).max(2)],
     ...[z.tuple([z.int(), z.string()]), z.record(z.iso.date(), z.int()), z.strictObject({ n: z.int() })],
+    ...[z.tuple([time]), z.tuple([z.int(), time]), z.tuple([z.int()], time), z.tuple([time, z.string()])],
   ];
   const events = tm.defineEvents(Object.fromEntries(values.map((value, at) => [`Held${at}`, z.object({ value })])));
   const { client, boundary } = await fixture(t, { strict: events });
   // A decimal reads -0, but is never written so.
   const forms = typedVectors().forms.filter((form) => form !== "-0");
+  forms.push('[1,"2031-03-02T10:00:00Z"]', '["2031-03-02T10:00:00Z","a"]');
   const given = ["{}", ...forms.map((form) => `{"value":${form}}`)];
   const parsed = (text) => JSON.stringify(JSON.parse(text));
   for (const eventType of Object.keys(events.schemas)) {

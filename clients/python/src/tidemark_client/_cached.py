@@ -15,9 +15,10 @@ import msgspec
 from tidemark_client._events import Event
 from tidemark_client._fields import validate_model
 from tidemark_client._history import History, Mark
+from tidemark_client._json import is_pydantic
 from tidemark_client._position import Position
 from tidemark_client._query import Query, query_message
-from tidemark_client._state_text import encode_state, is_same
+from tidemark_client._state_text import encode_state, is_same, models_in
 from tidemark_client._states import States
 from tidemark_client._store import AsyncStore, Store
 from tidemark_client._tasks import logger
@@ -58,12 +59,20 @@ class CachedFacts(Query):
     evolve: Callable[[Any, Event], Any] = field(compare=False)
 
     def decode(self, text: str) -> Any:
-        return msgspec.json.decode(text, type=self.cached.state_type or type(self.initial), dec_hook=validate_model)
+        text, _, were_set = text.partition("\t")
+        state = msgspec.json.decode(text, type=self.cached.state_type or type(self.initial), dec_hook=validate_model)
+        for model, names in zip(models_in(state), msgspec.json.decode(were_set), strict=True) if were_set else ():
+            object.__setattr__(model, "__pydantic_fields_set__", set(names))
+        return state
 
     def encode(self, state: object) -> str:
         """Raises an exception unless the text gives a faithful copy."""
-        if not is_same(state, self.decode(text := encode_state(state).decode()), {}):
+        seen: dict[int, object] = {}
+        if not is_same(state, self.decode(text := encode_state(state).decode()), seen):
             raise TypeError("it would be read back with another value: give Cached its exact state_type")
+        if any(map(is_pydantic, {*map(type, seen.values())})):
+            # The JSON also has the defaults, which would then count as set.
+            text += "\t" + encode_state([one.model_fields_set for one in models_in(state)]).decode()
         return text
 
 

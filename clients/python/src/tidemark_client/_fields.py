@@ -105,6 +105,15 @@ def _fields_of(cls: Any) -> dict[str, Field]:
     return {field.name: field for field in fields}
 
 
+@cache
+def item_hints(cls: Any) -> dict[str, Any]:
+    """Empty unless it is a `TypedDict` or a `NamedTuple`."""
+    try:
+        return get_type_hints(cls) if hasattr(cls, "__required_keys__") or issubclass(cls, tuple) else {}
+    except NameError:  # As for a dataclass.
+        return {}
+
+
 def alternatives(hint: Any) -> Iterator[tuple[Any, bool]]:
     """The members of a union without their wrappers, each with whether it is the value of a `Literal`."""
     origin = get_origin(hint)

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Mapping
 from functools import cache
-from typing import Any, get_args, get_origin
+from typing import Any, TypeVar, get_args, get_origin
 
-from tidemark_client._fields import Field, alternatives, fields_of, has_value, stored_at
+from tidemark_client._fields import Field, alternatives, fields_of, has_value, item_hints, stored_at
 from tidemark_client._json import is_pydantic, to_json
 
 
@@ -27,9 +27,12 @@ def rename(hint: Any, data: Any) -> None:
             for field in fields.values():
                 if len(field.names) > 1 and len(field.names[0]) == 1 and isinstance(data, dict):
                     _rename_field(field, data)
-                rename(field.hint, stored_at(data, field.names[0]))
+                rename(_bound(field.hint, member), stored_at(data, field.names[0]))
             if isinstance(data, dict):
                 _move_fields([field for field in fields.values() if field.is_moved], data)
+        elif named := item_hints(origin):
+            for name, item in data.items() if isinstance(data, dict) else zip(named, data, strict=False):
+                rename(_bound(named.get(name), member), item)
         elif isinstance(data, dict):
             for item in data.values() if arguments and issubclass(origin, Mapping) else ():
                 rename(arguments[-1], item)
@@ -37,6 +40,14 @@ def rename(hint: Any, data: Any) -> None:
             hints = arguments if origin is tuple and ... not in arguments else [arguments[0]] * len(data)
             for item_hint, item in zip(hints, data, strict=False):
                 rename(item_hint, item)
+
+
+def _bound(hint: Any, owner: Any) -> Any:
+    """With the arguments of a generic `owner` in place of its type variables."""
+    given = dict(zip(getattr(get_origin(owner), "__parameters__", ()), get_args(owner), strict=False))
+    if given and get_origin(hint) and hint.__parameters__:
+        return hint[tuple(given.get(one, one) for one in hint.__parameters__)]
+    return given.get(hint, hint) if isinstance(hint, TypeVar) else hint
 
 
 def _move_fields(fields: list[Field], data: dict[Any, Any]) -> None:
@@ -78,5 +89,5 @@ def _fields_below(hint: Any, seen: set[Any]) -> Iterator[Field]:
         for field in fields_of(get_origin(member) or member).values():
             yield field
             yield from _fields_below(field.hint, seen)
-        for argument in get_args(member):
+        for argument in *get_args(member), *item_hints(get_origin(member) or member).values():
             yield from _fields_below(argument, seen)

@@ -12,9 +12,11 @@ from types import NoneType
 from typing import Any, get_args, get_origin
 from uuid import UUID
 
+import msgspec
+
 from tidemark_client import v1
 from tidemark_client._errors import ApiError
-from tidemark_client._fields import Field, alternatives, fields_of
+from tidemark_client._fields import Field, alternatives, fields_of, item_hints
 from tidemark_client._json import from_json, is_pydantic, is_record, stored_scalar, to_json
 from tidemark_client._query import QueryLike, query_message
 from tidemark_client._stored_forms import FORMS, Schema, limits_of, pinned, unpinned
@@ -128,8 +130,13 @@ def _of_member(hint: Any, parents: tuple[Any, ...]) -> Schema:
     if issubclass(cls, Sequence | Set) and arguments and arguments[1:] in [(), (...,)]:
         schema = {"type": "array", "items": _of_hint(arguments[0], (*parents, hint))}
         return pinned(schema, {"minItems": 1, "maxItems": 1} if cls is tuple and len(arguments) == 1 else None)
-    if cls is tuple and arguments:
-        items = [_of_hint(one, (*parents, hint)) for one in arguments]
+    # pydantic may give the items aliases and serializers.
+    named = {} if any(map(is_pydantic, parents)) else item_hints(cls)
+    items = [_of_hint(one, (*parents, hint)) for one in (arguments if cls is tuple else named.values())]
+    if named and isinstance(info := msgspec.inspect.type_info(cls), msgspec.inspect.TypedDictType):
+        required = [one.name for one in info.fields if one.required]
+        return pinned({}, {"type": "object", "properties": dict(zip(named, items, strict=True)), "required": required})
+    if items:
         return pinned({}, {"type": "array", "prefixItems": items, "minItems": len(items), "maxItems": len(items)})
     return pinned({}, next(({"type": name} for bases, name in _OTHER_TYPES if issubclass(cls, bases)), None))
 

@@ -2,6 +2,7 @@
 
 import dataclasses
 from collections import deque
+from collections.abc import Iterator
 from itertools import repeat
 from typing import Any
 
@@ -18,6 +19,15 @@ def _dump_model(value: Any) -> object:
     if not is_record(type(value)):
         raise TypeError(f"the state of a cached model cannot hold {type(value).__name__}: use a dataclass")
     return value.model_dump(by_alias=True, round_trip=True)
+
+
+def models_in(value: Any) -> Iterator[Any]:
+    """Its pydantic models, in the same order for a state and its copy."""
+    if (parts := _parts(value)) is not None:
+        if is_pydantic(type(value)):
+            yield value
+        for part in parts:
+            yield from models_in(part)
 
 
 def is_same(kept: Any, read: Any, seen: dict[int, object]) -> bool:

@@ -84,7 +84,7 @@ def stored_as(
     `select` also finds the types in `formerly`. `upcast` gets the data of each stored event and the event itself, and
     returns the data in its current form. Selections do not see what it does, so rename a field with `Formerly`.
 
-    A field of a dataclass gets its stored name from `field(metadata={"stored_as": "name"})`.
+    A field of a dataclass gets its stored name from `field(metadata={"stored_as": "name"})`. `upcast` uses that name.
     """
     if not isinstance(name, str | None):
         raise TypeError('stored_as needs arguments: write @stored_as("Name")')

@@ -8,14 +8,17 @@ import java.util.Collections;
 import java.util.Date;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
+import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.PriorityQueue;
 import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
+import java.util.concurrent.BlockingQueue;
 import java.util.regex.Pattern;
 import java.util.stream.IntStream;
 
@@ -30,7 +33,8 @@ final class ExactCopy {
 
   /** The usual class of their interface can stand in for these. */
   private static final Pattern REPLACEABLE =
-      Pattern.compile("java.util.(.*[$].*|.*List|ArrayDeque|Hash(Map|Set)|.*ConcurrentHashMap)");
+      Pattern.compile(
+          "java.util.(.*(Unmodifiable|ConcurrentHash).*|.*List|ArrayDeque|Hash(Map|Set).*)");
 
   private final Set<Object> seen = Collections.newSetFromMap(new IdentityHashMap<>());
   private boolean hasView;
@@ -69,7 +73,7 @@ final class ExactCopy {
     }
     return Sameness.isOfJava(one.getClass())
         ? one.equals(other)
-        : one.getClass() == other.getClass() && haveSameFields(one, other);
+        : one.getClass() == other.getClass() && haveSameFields(one, other, false);
   }
 
   private boolean canBeCopied(Object one, Object other) {
@@ -83,8 +87,12 @@ final class ExactCopy {
     boolean isView = name.startsWith("java.") && name.contains("$");
     hasView |= isView;
     hasCollection |= !isView;
+    // A blocking queue may have a capacity or a comparator.
     return seen.add(one)
-        && (one.getClass() == other.getClass() || REPLACEABLE.matcher(name).matches());
+        && !(one instanceof BlockingQueue)
+        && (one.getClass() == other.getClass()
+            ? haveSameFields(one, other, true)
+            : REPLACEABLE.matcher(name).matches());
   }
 
   private boolean haveSameMembers(Set<?> set, Set<?> read) {
@@ -97,17 +105,34 @@ final class ExactCopy {
     if (value instanceof SortedMap<?, ?> map) {
       return Optional.ofNullable(map.comparator());
     }
+    if (value instanceof PriorityQueue<?> queue) {
+      return Optional.ofNullable(queue.comparator());
+    }
+    if (value instanceof LinkedHashMap<?, ?> map && map.getClass() == LinkedHashMap.class) {
+      // Only a trial shows whether it is ordered by access.
+      @SuppressWarnings("unchecked")
+      var trial = (Map<Object, Object>) map.clone();
+      trial.clear();
+      List.of(false, true, false).forEach(key -> trial.put(key, key));
+      return trial.keySet().iterator().next();
+    }
     return value instanceof SortedSet<?> set
         ? Optional.ofNullable(set.comparator())
-        : (Object) (value instanceof LinkedHashSet);
+        : (Object)
+            (value instanceof LinkedHashSet
+                || (value instanceof Set<?> set && set.size() > 1 && !Unordered.is(set)));
   }
 
-  private boolean haveSameFields(Object one, Object other) {
-    boolean isShared = !seen.add(one);
-    for (Class<?> type = one.getClass(); type != null; type = type.getSuperclass()) {
+  /** A collection has its elements in inherited or transient fields. */
+  private boolean haveSameFields(Object one, Object other, boolean isCollection) {
+    boolean isShared = !isCollection && !seen.add(one);
+    int skipped = Modifier.STATIC | (isCollection ? Modifier.TRANSIENT : 0);
+    for (Class<?> type = one.getClass();
+        type != null && !(isCollection && Sameness.isOfJava(type));
+        type = type.getSuperclass()) {
       for (Field field : type.getDeclaredFields()) {
         try {
-          if (!Modifier.isStatic(field.getModifiers())
+          if ((field.getModifiers() & skipped) == 0
               && !((!isShared || Modifier.isFinal(field.getModifiers()))
                   && field.trySetAccessible()
                   && same(field.get(one), field.get(other)))) {

@@ -47,7 +47,7 @@ final class StoredForms {
       case "java.lang.Float" -> form.put("minimum", -3.4028235e38).put("maximum", 3.4028235e38);
       case "java.lang.Double" ->
           form.put("minimum", -Double.MAX_VALUE).put("maximum", Double.MAX_VALUE);
-      case "java.lang.Character" -> text("a", "[\\s\\S]");
+      case "java.lang.Character" -> text("a", "[\\x00-\\uFFFF]");
       case "byte[]" -> text("+/+/".repeat(20) + "AA==", BASE64);
       case "java.time.Duration" -> {
         text("PT25H1M0.5S", DURATION);
@@ -75,14 +75,26 @@ final class StoredForms {
   private void integer(long max) {
     JsonNode sample = IntNode.valueOf(-100);
     if (!rewrite.apply(sample).equals(sample)) {
-      text(
-          "-100", "0|-?[1-9]\\d" + (max == 0 ? "*" : "{0," + (int) Math.log10((double) max) + "}"));
+      text("-100", max == 0 ? "0|-?[1-9]\\d*" : "0|-?(" + upTo("" + max) + ")|" + (-max - 1));
       return;
     }
     form.put("format", "integer");
     if (max > 0) {
       form.put("minimum", -max - 1).put("maximum", max);
     }
+  }
+
+  /** A pattern for the numbers from 1 to {@code max}. */
+  private static String upTo(String max) {
+    var pattern = new StringBuilder(max + "|[1-9]\\d{0," + (max.length() - 2) + "}");
+    for (int at = 0; at < max.length(); at++) {
+      String lower = "0123456789".substring(at == 0 ? 1 : 0, max.charAt(at) - '0');
+      if (!lower.isEmpty()) {
+        pattern.append(
+            "|%s[%s]\\d{%s}".formatted(max.substring(0, at), lower, max.length() - at - 1));
+      }
+    }
+    return pattern.toString();
   }
 
   private void text(String sample, String pattern) {

@@ -195,26 +195,35 @@ final class StoredSchema {
         schema.putObject("propertyNames").putArray("enum").addAll(names);
       }
     }
-    JavaType content = type.getContentType();
-    ObjectNode values = mapper.createObjectNode();
-    if (content.isRecordType()) {
-      values = ofBean(content);
-    } else if (content.getRawClass().getName().startsWith("java.")
-        && !content.isJavaLangObject()
-        && !content.isAbstract()
-        && !content.isReferenceType()) {
-      values =
-          ofScalar(
-              content.getRawClass(),
-              stored ->
-                  Samples.decode(mapper, content, stored)
-                      .map(value -> Jackson.treeOf(mapper, value))
-                      .orElse(mapper.missingNode()));
+    schema.putArray("type").add("object");
+    return schema.set("additionalProperties", ofContent(type.getContentType()));
+  }
+
+  private ObjectNode ofContent(JavaType type) {
+    UnaryOperator<JsonNode> rewrite =
+        stored ->
+            Samples.decode(mapper, type, stored)
+                .map(value -> Jackson.treeOf(mapper, value))
+                .orElse(mapper.missingNode());
+    ObjectNode schema = type.isRecordType() ? ofBean(type) : mapper.createObjectNode();
+    boolean isOfJava = type.getRawClass().getName().startsWith("java.") && !type.isJavaLangObject();
+    if (type.isEnumType()) {
+      ArrayNode values = schema.putArray("enum").addNull();
+      Stream.of(type.getRawClass().getEnumConstants())
+          .forEach(constant -> values.add(Jackson.treeOf(mapper, constant)));
+    } else if (isOfJava && type.isMapLikeType()) {
+      schema = ofMap(type, rewrite);
+    } else if (isOfJava
+        && type.isCollectionLikeType()
+        && rewrite.apply(schema.arrayNode().addNull()).isArray()) {
+      schema.putArray("type").add("array");
+      schema.set("items", ofContent(type.getContentType()));
+    } else if (isOfJava && !type.isAbstract() && !type.isReferenceType()) {
+      schema = ofScalar(type.getRawClass(), rewrite);
     }
-    if (values.get("type") instanceof ArrayNode types) {
+    if (schema.get("type") instanceof ArrayNode types) {
       types.add("null");
     }
-    schema.putArray("type").add("object");
-    return schema.set("additionalProperties", values);
+    return schema;
   }
 }

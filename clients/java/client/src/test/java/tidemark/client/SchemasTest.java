@@ -30,6 +30,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import tidemark.client.testing.Fixture;
@@ -163,6 +164,9 @@ class SchemasTest extends Support {
       @MayBeAbsent Map<String, Closed> records,
       @MayBeAbsent Duration pause,
       @MayBeAbsent Map<String, Instant> byName,
+      @MayBeAbsent Map<String, List<Instant>> lists,
+      @MayBeAbsent Map<String, Map<String, Integer>> maps,
+      @MayBeAbsent Map<String, Status> statuses,
       @MayBeAbsent Closed closed,
       @MayBeAbsent @JsonFormat(shape = JsonFormat.Shape.STRING) long quoted) {}
 
@@ -212,7 +216,17 @@ class SchemasTest extends Support {
       String name = component.getName();
       List<String> given =
           elements(vectors("typed.json").get("forms"))
-              .map(form -> "{\"" + name + "\":" + form.asText() + "}")
+              .map(JsonNode::asText)
+              .flatMap(
+                  form ->
+                      form.matches("-?\\d+")
+                          ? Stream.of(form, '"' + form + '"', "{\"" + form + "\":1}")
+                          : Stream.of(
+                              form,
+                              form.replace("ab", "😀"),
+                              form.matches("\\[.*|null") ? "{\"a\":" + form + "}" : form))
+              .distinct()
+              .map(form -> "{\"" + name + "\":" + form + "}")
               .toList();
       var written = new HashMap<String, String>();
       for (String text : given) {
