@@ -25,7 +25,6 @@ use crate::{
         time_span::{self, TimeSpan},
     },
     exit::CliError,
-    explain::note_slip,
     output::{
         Form, Output, Table, Tone, counted, duration_ms, event_lines::ndjson, grouped, note, or_dash, up_to,
         warn,
@@ -183,10 +182,9 @@ pub struct PurgeArgs {
 pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Result<(), CliError> {
     match command {
         GroupCommand::Create(args) => {
-            let request = creation(*args)?;
-            let created = client.create_group_reporting(request.clone()).await?;
+            let created = client.create_group_reporting(creation(*args)?).await?;
             let group = created.group.unwrap_or_default();
-            note_slip(client, &request.boundary, definition(&group).query.as_ref()).await;
+            created.warning.lines().for_each(note);
             report(
                 as_json(&group),
                 &format!("group {} collects events", definition(&group).name),

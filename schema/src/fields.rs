@@ -41,6 +41,34 @@ fn is_form(keyword: &&Keyword) -> bool {
     matches!(keyword, Keyword::StoredAs(_))
 }
 
+/// Adds the names of the values for which only the second schema has a stored form.
+pub(crate) fn find_narrowed(
+    [earlier, later]: [&Schema; 2],
+    names: &mut BTreeSet<String>,
+    budget: &mut Budget,
+) -> Result<(), OverBudget> {
+    let (mut open, mut seen) = (vec![(String::new(), ROOT, ROOT)], BTreeSet::new());
+    while let Some((name, old, new)) = open.pop() {
+        let (old, new) = (earlier.describing([old], true, budget)?, later.describing([new], true, budget)?);
+        for (key, old_id) in
+            old.iter().filter_map(|keyword| keyword.properties()).flat_map(|object| &object.named)
+        {
+            budget.spend(new.len() + name.len() / 64)?;
+            let meant =
+                new.iter().filter_map(|keyword| keyword.properties()).flat_map(|object| object.meant_by(key));
+            for (_, new_id) in meant.filter(|(_, new_id)| seen.insert((*old_id, *new_id))) {
+                open.push((
+                    if name.is_empty() { key.clone() } else { format!("{name}.{key}") },
+                    *old_id,
+                    *new_id,
+                ));
+            }
+        }
+        names.extend((new.iter().any(is_form) && !old.iter().any(is_form)).then_some(name));
+    }
+    Ok(())
+}
+
 impl<'a> Fields<'a, '_> {
     /// `attributes`: those that the fitted schema does not list.
     pub(crate) fn check<'k>(

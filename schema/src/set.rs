@@ -10,7 +10,7 @@ use tidemark_proto::names::CONTEXT_ATTRIBUTES;
 use crate::{
     budget::{Budget, OverBudget},
     compile::{InvalidSchema, compile},
-    fields::Fields,
+    fields::{Fields, find_narrowed},
     json::{DEPTH_MAX, Json},
     misfit::Misfit,
     model::Schema,
@@ -112,6 +112,17 @@ impl Schemas {
     /// The types that have schemas of their own.
     pub fn declared(&self) -> impl Iterator<Item = &String> {
         self.types.iter().filter(|(_, known)| known.is_declared).map(|(name, _)| name)
+    }
+
+    /// The fields whose stored form the latest schema of a type imposes on events that fit an earlier one. The root has an empty name.
+    pub fn narrowed(&self, event_type: &str) -> BTreeSet<String> {
+        let (mut names, budget) = (BTreeSet::new(), &mut Budget::full(0));
+        let known = self.types.get(event_type).filter(|_| self.is_strict);
+        if let Some([.., earlier, latest]) = known.map(|known| &*known.accepted) {
+            // It decides only about a warning.
+            let _ = find_narrowed([earlier, latest], &mut names, budget);
+        }
+        names
     }
 
     /// Validates an event. One that exceeds its [full budget](Budget::full) fits no schema.

@@ -9,7 +9,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{ArgGroup, Args};
 use tidemark_client::{ApiError, Client, Error};
-use tidemark_proto::v1::{EraseRequest, EraseResponse, ListSchemasRequest};
+use tidemark_proto::v1::{EraseRequest, EraseResponse, EventTypeSchema, ListSchemasRequest};
 
 pub use self::list::{ErasureCommand, list};
 use crate::{
@@ -99,9 +99,7 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
         if let Some(path) = &args.record {
             let mut recorded = request.clone();
             if response.report.as_ref().is_some_and(|report| !report.other_names.is_empty()) {
-                let all = ListSchemasRequest { boundary: request.boundary.clone(), ..Default::default() };
-                recorded.schemas = caller.client.list_schemas(all).await?.schemas;
-                recorded.schemas.retain(|known| tidemark_schema::may_rename(&known.schema));
+                recorded.schemas = caller.renames(&request.boundary).await?;
             }
             record::append(path, &recorded)?;
         }
@@ -133,6 +131,27 @@ impl Caller {
             () = signals::interrupted() => Err(CliError::Interrupted),
         };
         bar.finish_and_clear();
-        response
+        let response = response?;
+        if response.report.as_ref().is_some_and(|report| !report.follows_renames) {
+            // A release without schemas cannot list them.
+            let renames = match request.only_given_schemas {
+                true => request.schemas.clone(),
+                false => self.renames(&request.boundary).await.unwrap_or_default(),
+            };
+            if !renames.is_empty() {
+                return Err(CliError::Refused(format!(
+                    "the leader's release would leave the values under the former names in {}: finish the upgrade, and repeat this",
+                    request.boundary
+                )));
+            }
+        }
+        Ok(response)
+    }
+
+    async fn renames(&self, boundary: &str) -> Result<Vec<EventTypeSchema>, Error> {
+        let all = ListSchemasRequest { boundary: boundary.to_owned(), ..Default::default() };
+        let mut schemas = self.client.list_schemas(all).await?.schemas;
+        schemas.retain(|known| tidemark_schema::may_rename(&known.schema));
+        Ok(schemas)
     }
 }

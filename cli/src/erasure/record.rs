@@ -104,6 +104,7 @@ fn parse(path: &Path, text: &str) -> Result<Vec<EraseRequest>, CliError> {
                 .collect(),
             confirm: false,
             release_all: true,
+            only_given_schemas: true,
         })
     });
     requests.collect()

@@ -84,7 +84,7 @@ pub(super) fn print_replayed(response: EraseResponse, output: Output) -> Result<
         return output.json(&all);
     }
     output.line(summary(&erasure))?;
-    print_warnings(&left(&erasure, &report), output)
+    print_warnings(&[left(&erasure, &report), report.warnings].concat(), output)
 }
 
 /// What still has the values afterwards.

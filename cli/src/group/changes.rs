@@ -21,7 +21,6 @@ use crate::{
         time::parse_duration,
     },
     exit::CliError,
-    explain::note_slip,
     output::{Output, note, warn},
     retention::{preview_json, report},
 };
@@ -82,11 +81,11 @@ pub(super) async fn change(client: &Client, args: ChangeArgs, output: Output) ->
         let request = ChangeGroupQueryRequest {
             boundary: name.boundary.clone(),
             name: name.name.clone(),
-            query: Some(query.clone()),
+            query: Some(query),
             confirm: yes,
         };
         let changed = client.change_group_query(request).await.map_err(|error| name.explain(error))?;
-        note_slip(client, &name.boundary, Some(&query)).await;
+        changed.warning.lines().for_each(note);
         if changed.dropped > 0 {
             note(format!("dropped {} from the backlog", at_least(changed.dropped, changed.is_exact)));
         }

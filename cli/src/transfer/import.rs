@@ -16,7 +16,7 @@ use tidemark_proto::{
     record::StoredEvent,
     v1::{self, BoundaryState},
 };
-use tidemark_state_machine::timeline::SKIPPED_EVENT_IDS;
+use tidemark_state_machine::{catalog::schemas, command::FEATURE_LEVEL_RENAMES, timeline::SKIPPED_EVENT_IDS};
 use tidemark_storage::{BoundaryHash, tables};
 use tokio::{
     sync::mpsc,
@@ -212,6 +212,9 @@ async fn fill(
             Part::Index(index) => indexes.push(index),
             Part::End { digest, left_out } => end = Some((digest.rows, left_out)),
             Part::Rows(rows) => {
+                for (_, schemas) in rows.iter().filter(|(key, _)| key[0] == tables::SCHEMAS) {
+                    check_level(client, schemas).await?;
+                }
                 events += rows.iter().filter(|(key, _)| key[0] == tables::EVENTS).count() as u64;
                 upload
                     .send(rows.into_iter().map(|row| imported_row(row, renamed.as_deref())).collect())
@@ -231,6 +234,24 @@ async fn fill(
     }
     finish(client, &head, boundary.incarnation).await?;
     Ok(Imported { name: head.definition.name, rows, indexes: indexes.len(), left_out })
+}
+
+/// A leader of an earlier release takes these schemas without understanding them.
+async fn check_level(client: &Client, row: &[u8]) -> Result<(), CliError> {
+    let schemas = schemas::imported(row).unwrap_or_default().schemas;
+    let has_withdrawn = schemas.iter().any(|known| known.withdrawn);
+    if (has_withdrawn || schemas.iter().any(|known| tidemark_schema::may_rename(&known.schema)))
+        && (1..FEATURE_LEVEL_RENAMES).contains(&client.cluster_info().await?.feature_level)
+    {
+        if has_withdrawn {
+            return Err(CliError::Refused(
+                "a withdrawn schema needs feature level 24: finish the upgrade, and repeat the import"
+                    .to_owned(),
+            ));
+        }
+        warn("conditions and deadlines miss renamed events until all members have feature level 24");
+    }
+    Ok(())
 }
 
 /// The input's digest says nothing about what an interrupted import of another input has stored. Fewer events are in order,

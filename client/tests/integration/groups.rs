@@ -22,7 +22,7 @@ async fn group_calls_arrive_and_come_back_as_they_are() {
     let node = node();
     let (groups, client) = (&node.state.groups, client(&node));
     let (boundary, name) = (|| "orders".to_owned(), || "billing".to_owned());
-    groups.created.on(|_, _| Ok(CreateGroupResponse { group: Some(group()), removes: None }));
+    groups.created.on(|_, _| Ok(CreateGroupResponse { group: Some(group()), ..Default::default() }));
     groups.shown.on(|_, _| Ok(GetGroupResponse { group: Some(group()) }));
     groups
         .listed

@@ -107,9 +107,11 @@ type EraseRequest struct {
 	// For the replay of an erasure that was accepted before: releases all names, and takes other events than the dry run had.
 	ReleaseAll bool `protobuf:"varint,9,opt,name=release_all,json=releaseAll,proto3" json:"release_all,omitempty"`
 	// For a replay: schemas whose renames count besides those of the boundary, which a backup may predate.
-	Schemas       []*EventTypeSchema `protobuf:"bytes,10,rep,name=schemas,proto3" json:"schemas,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Schemas []*EventTypeSchema `protobuf:"bytes,10,rep,name=schemas,proto3" json:"schemas,omitempty"`
+	// Only the renames of `schemas` count, so the replay takes the same names as the original.
+	OnlyGivenSchemas bool `protobuf:"varint,11,opt,name=only_given_schemas,json=onlyGivenSchemas,proto3" json:"only_given_schemas,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *EraseRequest) Reset() {
@@ -210,6 +212,13 @@ func (x *EraseRequest) GetSchemas() []*EventTypeSchema {
 		return x.Schemas
 	}
 	return nil
+}
+
+func (x *EraseRequest) GetOnlyGivenSchemas() bool {
+	if x != nil {
+		return x.OnlyGivenSchemas
+	}
+	return false
 }
 
 type EraseResponse struct {
@@ -441,9 +450,11 @@ type ErasureReport struct {
 	// Further names that the erasure covers because schemas link them to those of the request, such as `inbox of Registered`. At most 1,000.
 	OtherNames []string `protobuf:"bytes,6,rep,name=other_names,json=otherNames,proto3" json:"other_names,omitempty"`
 	// Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow.
-	Warnings      []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warnings []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// False from a release below feature level 24.
+	FollowsRenames bool `protobuf:"varint,8,opt,name=follows_renames,json=followsRenames,proto3" json:"follows_renames,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ErasureReport) Reset() {
@@ -523,6 +534,13 @@ func (x *ErasureReport) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *ErasureReport) GetFollowsRenames() bool {
+	if x != nil {
+		return x.FollowsRenames
+	}
+	return false
 }
 
 // As the fields of `Erasure`.
@@ -783,7 +801,7 @@ var File_tidemark_v1_erasures_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\n" +
-	"\x1atidemark/v1/erasures.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_types.proto\x1a\x17tidemark/v1/types.proto\"\xc6\x02\n" +
+	"\x1atidemark/v1/erasures.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_types.proto\x1a\x17tidemark/v1/types.proto\"\xf4\x02\n" +
 	"\fEraseRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12(\n" +
 	"\x05query\x18\x02 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12\x16\n" +
@@ -797,7 +815,8 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\vrelease_all\x18\t \x01(\bR\n" +
 	"releaseAll\x126\n" +
 	"\aschemas\x18\n" +
-	" \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\"s\n" +
+	" \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\x12,\n" +
+	"\x12only_given_schemas\x18\v \x01(\bR\x10onlyGivenSchemas\"s\n" +
 	"\rEraseResponse\x12.\n" +
 	"\aerasure\x18\x01 \x01(\v2\x14.tidemark.v1.ErasureR\aerasure\x122\n" +
 	"\x06report\x18\x02 \x01(\v2\x1a.tidemark.v1.ErasureReportR\x06report\"\xa5\x04\n" +
@@ -819,7 +838,7 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\x0edropped_events\x18\f \x01(\x04R\rdroppedEvents\x12%\n" +
 	"\x0eparked_reasons\x18\r \x01(\x04R\rparkedReasons\x12\x1a\n" +
 	"\barchived\x18\x0e \x01(\bR\barchived\x12A\n" +
-	"\x0earchived_until\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rarchivedUntil\"\xfd\x01\n" +
+	"\x0earchived_until\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rarchivedUntil\"\xa6\x02\n" +
 	"\rErasureReport\x12\x18\n" +
 	"\amatches\x18\x01 \x01(\x04R\amatches\x123\n" +
 	"\aremoved\x18\x02 \x03(\v2\x19.tidemark.v1.RemovedFieldR\aremoved\x12\x12\n" +
@@ -828,7 +847,8 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\achanged\x18\x05 \x01(\v2\x1a.tidemark.v1.ErasureCountsR\achanged\x12\x1f\n" +
 	"\vother_names\x18\x06 \x03(\tR\n" +
 	"otherNames\x12\x1a\n" +
-	"\bwarnings\x18\a \x03(\tR\bwarnings\"\x91\x01\n" +
+	"\bwarnings\x18\a \x03(\tR\bwarnings\x12'\n" +
+	"\x0ffollows_renames\x18\b \x01(\bR\x0efollowsRenames\"\x91\x01\n" +
 	"\rErasureCounts\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1a\n" +
 	"\bcontexts\x18\x02 \x01(\x04R\bcontexts\x12%\n" +

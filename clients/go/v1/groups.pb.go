@@ -272,7 +272,9 @@ type CreateGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Set if the request lets retention remove events.
-	Removes       *RetentionPreview `protobuf:"bytes,2,opt,name=removes,proto3" json:"removes,omitempty"`
+	Removes *RetentionPreview `protobuf:"bytes,2,opt,name=removes,proto3" json:"removes,omitempty"`
+	// Set if the query lacks a renamed name.
+	Warning       string `protobuf:"bytes,3,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -319,6 +321,13 @@ func (x *CreateGroupResponse) GetRemoves() *RetentionPreview {
 		return x.Removes
 	}
 	return nil
+}
+
+func (x *CreateGroupResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 // The settings are those of `GroupDefinition`; 0 leaves one as it is.
@@ -651,7 +660,9 @@ type ChangeGroupQueryResponse struct {
 	// Events up to the floor that only the new query matches. Only a rewind delivers them.
 	Passed uint64 `protobuf:"varint,3,opt,name=passed,proto3" json:"passed,omitempty"`
 	// False if counting would have taken more than one page of a read may. Both numbers are lower bounds then.
-	IsExact       bool `protobuf:"varint,4,opt,name=is_exact,json=isExact,proto3" json:"is_exact,omitempty"`
+	IsExact bool `protobuf:"varint,4,opt,name=is_exact,json=isExact,proto3" json:"is_exact,omitempty"`
+	// Set if the query lacks a renamed name.
+	Warning       string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -712,6 +723,13 @@ func (x *ChangeGroupQueryResponse) GetIsExact() bool {
 		return x.IsExact
 	}
 	return false
+}
+
+func (x *ChangeGroupQueryResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type SkipBacklogRequest struct {
@@ -2938,10 +2956,11 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"definition\x18\x02 \x01(\v2\x1c.tidemark.v1.GroupDefinitionR\n" +
 	"definition\x12<\n" +
 	"\x0eafter_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\x12\x18\n" +
-	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"x\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\x92\x01\n" +
 	"\x13CreateGroupResponse\x12(\n" +
 	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\x127\n" +
-	"\aremoves\x18\x02 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\"\x8f\x02\n" +
+	"\aremoves\x18\x02 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\x12\x18\n" +
+	"\awarning\x18\x03 \x01(\tR\awarning\"\x8f\x02\n" +
 	"\x12ChangeGroupRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12$\n" +
@@ -2963,12 +2982,13 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
 	"\x05query\x18\x03 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12\x18\n" +
-	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\x91\x01\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\xab\x01\n" +
 	"\x18ChangeGroupQueryResponse\x12(\n" +
 	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\x12\x18\n" +
 	"\adropped\x18\x02 \x01(\x04R\adropped\x12\x16\n" +
 	"\x06passed\x18\x03 \x01(\x04R\x06passed\x12\x19\n" +
-	"\bis_exact\x18\x04 \x01(\bR\aisExact\"\x9c\x01\n" +
+	"\bis_exact\x18\x04 \x01(\bR\aisExact\x12\x18\n" +
+	"\awarning\x18\x05 \x01(\tR\awarning\"\x9c\x01\n" +
 	"\x12SkipBacklogRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12<\n" +

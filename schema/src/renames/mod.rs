@@ -90,10 +90,12 @@ impl Schema {
         Ok(())
     }
 
+    /// `reused`: the places of the keys that are former names, and fields of their own again.
     fn rename(
         &self,
         name: &str,
         direction: Direction,
+        reused: &BTreeSet<(usize, usize)>,
         found: &mut Vec<String>,
         budget: &mut Budget,
     ) -> Result<(), OverBudget> {
@@ -103,7 +105,7 @@ impl Schema {
                 (Direction::Former, Some(own)) => Vec::from_iter(
                     object.former.iter().filter(|(_, of)| *of == own).map(|(former, _)| former),
                 ),
-                // A former name that is a field of its own again means that field.
+                _ if reused.contains(&(start, end)) => return Ok(()),
                 (Direction::LaterWithParts, None) if end == name.len() => {
                     let parts = object.former.iter().filter(|(former, _)| covers(key, former));
                     parts.map(|(_, of)| &object.named[*of].0).collect()
@@ -134,6 +136,15 @@ impl Schemas {
     /// Whether a type links two names that it does not link in `earlier`.
     pub fn has_renames_beyond(&self, earlier: &Self) -> bool {
         !self.links().is_subset(&earlier.links())
+    }
+
+    /// The keys that have a former name which they lack in `earlier`, each after its type.
+    pub fn keys_renamed_beyond<'a>(&'a self, earlier: &'a Self) -> BTreeSet<(&'a String, &'a String)> {
+        let links = (&self.links() - &earlier.links()).into_iter();
+        links
+            .filter(|[event_type, key, _]| event_type != key)
+            .map(|[event_type, key, _]| (event_type, key))
+            .collect()
     }
 
     fn links(&self) -> BTreeSet<[&String; 3]> {
@@ -181,8 +192,35 @@ impl Schemas {
         budget.spend(types.len())?;
         let later = if with_parts { Direction::LaterWithParts } else { Direction::Later };
         linked(field, later, budget, |name, direction, found, budget| {
-            schemas.iter().try_for_each(|schema| schema.rename(name, direction, found, budget))
+            let mut reused = BTreeSet::new();
+            for schema in schemas.iter().filter(|_| schemas.len() > 1 && direction != Direction::Former) {
+                schema.visit_keys(name, budget, |Key { object, start, end, .. }, _| {
+                    let key = &name[start..end];
+                    reused.extend(
+                        find(&object.named, key).and(object.formerly(key).next()).map(|_| (start, end)),
+                    );
+                    Ok(())
+                })?;
+            }
+            schemas.iter().try_for_each(|schema| schema.rename(name, direction, &reused, found, budget))
         })
+    }
+
+    /// The fields that were parts of the object `name`.
+    fn moved_out(&self, types: &Names, name: &str, budget: &mut Budget) -> Result<Names, OverBudget> {
+        let mut found = Names::new();
+        for schema in self.of_types(types).filter(|schema| schema.has_former_fields) {
+            schema.visit_keys(name, budget, |Key { object, start, end, .. }, _| {
+                let key = &name[start..];
+                let parts = object
+                    .former
+                    .iter()
+                    .filter(|(former, _)| end == name.len() && former != key && covers(key, former));
+                found.extend(parts.map(|(_, of)| format!("{}{}", &name[..start], object.named[*of].0)));
+                Ok(())
+            })?;
+        }
+        Ok(found)
     }
 
     /// The other names of a field, by the types in which it has any.

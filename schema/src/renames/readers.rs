@@ -130,7 +130,11 @@ impl Schemas {
                             needed(spelt).map(Some).chain([None]).filter_map(|tag| filed.get(&tag)).flatten()
                         {
                             budget.spend(1 + other.tags.len() * spelt.tags.len() / 4)?;
-                            if spelling.is_some_and(|spelling| spelling.is_part_of(spelt, other)) {
+                            // A broader query has a position of its own, and its reader may ignore these events.
+                            let is_own = query.criteria.as_ptr_range().contains(&std::ptr::from_ref(*other));
+                            if spelling.is_some_and(|spelling| {
+                                (is_own || spelling.is_named_in(other)) && spelling.is_part_of(spelt, other)
+                            }) {
                                 return Ok(false);
                             }
                         }
@@ -287,6 +291,19 @@ impl Schemas {
                             }
                             found.listed.insert(words);
                             fields.push(other);
+                        }
+                    }
+                }
+                for Field { name, .. } in &*fields {
+                    for moved in self.moved_out(&types, name, budget)? {
+                        budget.spend(fields.len())?;
+                        if !fields.iter().any(|field| overlap(&field.name, &moved)) {
+                            found.ambiguous.insert(format!(
+                                "{} was a part of {:.256}, and stays {}. Erase it separately",
+                                field_of(&moved, &event_type),
+                                name_text(name),
+                                if keeps { "there in older events" } else { "in newer events" }
+                            ));
                         }
                     }
                 }

@@ -247,6 +247,12 @@ impl Spelling<'_> {
         Criterion { tags }
     }
 
+    /// Whether `other` has the names that this spelling brings in.
+    pub(super) fn is_named_in(&self, other: &Criterion) -> bool {
+        (!self.changes_type() || other.tags.iter().any(|tag| is_type(tag) && tag.value == self.event_type))
+            && self.keys.values().all(|key| field_tags(other).any(|tag| overlap(&tag.key, key)))
+    }
+
     /// Whether `other` asks for the events of `spelt`, which is [`criterion`](Self::criterion). It may prefer further names.
     pub(super) fn is_part_of(&self, spelt: &Criterion, other: &Criterion) -> bool {
         let prefers = |tag: &Tag| {

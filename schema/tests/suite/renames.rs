@@ -12,8 +12,9 @@ fn schemas() -> Schemas {
         "ref": formerly("order"), "state": formerly("status"), "no": formerly("card.no"), "person": formerly("name"), "name": {},
         "shop": {"x-formerly": ["shop.id"], "x-stored-as": "an annotation of an earlier release"},
     }});
+    let earlier = json!({"properties": {"person": formerly("name"), "email": formerly("contact.email"), "contact": {}}});
     let mut schemas = Schemas::default();
-    for (name, schema) in [("Paid", paid), ("Ordered", formerly("Placed"))] {
+    for (name, schema) in [("Paid", earlier), ("Paid", paid), ("Ordered", formerly("Placed"))] {
         schemas.add(name, &schema.to_string(), true).unwrap();
     }
     schemas
@@ -42,6 +43,10 @@ fn conditions_lack_a_name_unless_they_ask_the_same_under_it() {
         ("@type!=Placed", "the type Ordered"),
         ("card exists", "card.no of Paid, no of Paid"),
         ("name=a", ""),
+        ("@type=Placed and n=1; n=1", "the type Ordered"),
+        ("@type=Paid and order=1; @type=Paid", "ref of Paid"),
+        ("@type=Placed and n=1 or n=1", ""),
+        ("@type=Placed and n=1; @type=Ordered and n=1", ""),
     ] {
         let queries = Vec::from_iter(texts.split("; ").map(query));
         let missed = schemas().missed(&Vec::from_iter(&queries), &mut Budget::full(0)).unwrap();
@@ -72,9 +77,12 @@ fn a_fire_if_negates_all_names() {
 
 #[test]
 fn an_erasure_follows_a_moved_field_and_warns_of_a_name_with_two_meanings() {
-    for (name, erased, warnings) in
-        [("card", "card card.no no", 0), ("person", "person", 1), ("shop.id", "shop.id", 1)]
-    {
+    for (name, erased, warnings) in [
+        ("card", "card card.no no", 0),
+        ("person", "person", 1),
+        ("shop.id", "shop.id", 1),
+        ("contact", "contact", 1),
+    ] {
         let request = Request {
             id: String::new(),
             query: query("not state=held"),

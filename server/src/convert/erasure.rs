@@ -94,6 +94,7 @@ pub(crate) fn to_response(erasure: v1::Erasure, report: &Report, warnings: Vec<S
         kept: kept.collect(),
         other_names: report.other_names.clone(),
         warnings,
+        follows_renames: true,
         spared: report.spared,
         changed: Some(v1::ErasureCounts { events, contexts, dropped_events, parked_reasons }),
     };

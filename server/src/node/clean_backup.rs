@@ -124,7 +124,7 @@ pub(super) fn erase(
         &Limits::from(&Config::default()),
     )?;
     let schemas = schemas::read(db, BoundaryHash::of(&request.boundary))?;
-    let planner = renames::erasure_planner(valid, &schemas, &request.schemas)?;
+    let planner = renames::erasure_planner(valid, &schemas, request)?;
     Ok(erasure::erase_offline_with(db, &request.boundary, planner)?.map(|report| {
         convert::to_response(
             convert::to_message(convert::to_row(request, report.counts), Some(ErasureState::Finished)),

@@ -6,11 +6,12 @@ use quick_cache::{Weighter, sync::Cache};
 use tidemark_proto::{ApiError, v1};
 use tidemark_schema::{Budget, Schemas, may_rename};
 use tidemark_state_machine::{
-    Fault, WriteContext,
+    Fault, ObservationKind, WriteContext,
     catalog::schemas::{self, SchemasRow},
     command::{AppendRequest, FEATURE_LEVEL_RENAMES},
     context::Missed,
     erasure::{Planner, Report, Request},
+    query::{Operator, Query, Tag, fields::StoreField},
     read, seeded,
 };
 use tidemark_storage::{BoundaryHash, Position, Read};
@@ -18,7 +19,7 @@ use tidemark_storage::{BoundaryHash, Position, Read};
 use super::{rules::queries, wording};
 
 /// The schemas of `row` that are `wanted`, to be asked about names.
-fn for_names(row: &SchemasRow, wanted: fn(&str) -> bool) -> Schemas {
+pub(crate) fn for_names(row: &SchemasRow, wanted: fn(&str) -> bool) -> Schemas {
     let mut schemas = Schemas::for_names();
     for known in row.schemas.iter().filter(|known| !known.withdrawn && wanted(&known.schema)) {
         // It was compiled before it was stored.
@@ -33,25 +34,44 @@ pub(crate) fn of(row: &SchemasRow) -> Schemas {
 
 /// Nothing: the `fire_if` has too many spellings.
 fn missed_by(fire_if: &WriteContext, renames: &Schemas) -> Option<Vec<Missed>> {
-    renames.corrections(&Vec::from_iter(queries(fire_if))).ok()
+    let mut missed = renames.corrections(&Vec::from_iter(queries(fire_if))).ok()?;
+    for narrowed in missed.iter_mut().filter(|one| one.replaces) {
+        let (own, kind) = fire_if.iter().nth(narrowed.observation_index as usize)?;
+        // The observed event must still match, or it would seem to have gone.
+        if kind == ObservationKind::Latest && own.position > Position::START {
+            let (key, value) =
+                (StoreField::PreparePosition.key().to_owned(), own.position.prepare_position.to_string());
+            let (observed, mut criteria) =
+                (Tag { key, operator: Operator::Eq, value }, own.query.criteria.clone());
+            criteria.iter_mut().for_each(|criterion| criterion.tags.push(observed.clone()));
+            criteria.append(&mut narrowed.query.criteria);
+            narrowed.query = Query { criteria }.into_canonical();
+        }
+    }
+    Some(missed)
 }
 
-/// `more`: the schemas of a replayed request.
+/// `request` is the valid form of `message`.
 pub(crate) fn erasure_planner(
     request: Request,
     row: &SchemasRow,
-    more: &[v1::EventTypeSchema],
+    message: &v1::EraseRequest,
 ) -> Result<Planner, ApiError> {
-    let mut renames = of(row);
-    for v1::EventTypeSchema { event_type, schema, .. } in more {
+    let (stored, mut renames) =
+        (of(row), if message.only_given_schemas { Schemas::for_names() } else { of(row) });
+    for v1::EventTypeSchema { event_type, schema, .. } in &message.schemas {
         renames.add(event_type, schema, false).map_err(|why| wording::invalid_schema(event_type, &why))?;
     }
-    if !renames.has_renames() || seeded!(ErasureIgnoresRenames) {
+    if !renames.has_renames() && !stored.has_renames() || seeded!(ErasureIgnoresRenames) {
         return Ok(Planner::new(request));
     }
     let mut others =
         renames.for_erasure(&request).map_err(|_| ApiError::invalid("query", wording::TOO_MANY_SPELLINGS))?;
-    others.find_missed = Some(Arc::new(move |fire_if| missed_by(fire_if, &renames).unwrap_or_default()));
+    let further = message.only_given_schemas.then(|| stored.for_erasure(&request).unwrap_or_default().listed);
+    others.ambiguous.extend(further.unwrap_or_default().difference(&others.listed).map(|name| {
+        format!("the replay leaves {name} out, as the original did, although a schema links to it: a new erasure would cover it")
+    }));
+    others.find_missed = Some(Arc::new(move |fire_if| missed_by(fire_if, &stored).unwrap_or_default()));
     Ok(Planner::with_other_names(request, others))
 }
 

@@ -121,3 +121,13 @@ pub(crate) fn finding(Gap { event_type, field, json_type, events, .. }: Gap) -> 
     let message = format!("{} {event_type} {problem}", grouped(events));
     v1::QueryFinding { event_type, field, json_type: json_type.to_owned(), events, message }
 }
+
+pub(crate) fn narrowed(boundary: &str, event_type: &str, names: BTreeSet<String>) -> String {
+    let names = listed(
+        names.into_iter().map(|name| if name.is_empty() { "the whole event".to_owned() } else { name }),
+    );
+    format!(
+        "the new schema of {event_type} in {boundary} has an x-stored-as for {names}, which also binds older releases. \
+         If their appends are refused, take it back with `tidemark type withdraw`"
+    )
+}

@@ -159,7 +159,12 @@ impl SchemaEvent {
     /// The boundary and its new row, if the event fits.
     pub(super) fn admit(&self, state: &mut State<'_>) -> Result<Option<(Box<Boundary>, SchemasRow)>, Fault> {
         let hash = BoundaryHash::of(&self.name);
-        let row = self.change.applied_to(read(&state.overlay, hash)?).ok();
+        let mut row = read(&state.overlay, hash)?;
+        if state.cache.feature_level < crate::command::FEATURE_LEVEL_RENAMES {
+            // An earlier release imports the mark unseen, and loses it here.
+            row.schemas.iter_mut().for_each(|schema| schema.withdrawn = false);
+        }
+        let row = self.change.applied_to(row).ok();
         let known = state.boundary(hash)?;
         let known = known.filter(|known| {
             (known.state, known.incarnation.get()) == (BoundaryState::Active, self.incarnation)

@@ -154,3 +154,40 @@ async fn a_rename_excuses_no_loss_in_a_queue_and_no_name_in_use() {
         )
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_declaration_warns_of_what_it_means_for_older_releases() {
+    let (cluster, shell) =
+        (Cluster::start(1, |config| config.limits.check_scan_keys = 100).await, Shell::new());
+    let line = |line: &str| format!("export TIDEMARK_URL={}; {line}", cluster.address(0));
+    shell
+        .ok(&line(&format!(
+            "{BEFORE}; {STRICT}; tidemark index create b i --field ref; {}; {}",
+            pay("a"),
+            pay("b")
+        )))
+        .await;
+    let said = shell.ok(&line(RENAME)).await;
+    assert!(said.contains("no index on consent of Captured") && !said.contains("order of"), "{said}");
+    shell.prints(&line("tidemark group create b g --query @type=Paid"), "the group g of b misses").await;
+    let narrower = r#"echo '{"Paid": {"properties": {"ref": {"x-stored-as": {"maxLength": 1}}, "inbox": {}}}}' | tidemark type declare b -"#;
+    shell.prints(&line(narrower), "an x-stored-as for ref, which also binds older releases").await;
+    shell
+        .fails(
+            &line("tidemark put b Paid order=c; tidemark type withdraw b Captured 1"),
+            "no other schema has order of Paid",
+        )
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_later_rename_changes_neither_a_replay_nor_what_a_deadline_has_observed() {
+    let (shell, _server) = Shell::with_server().await;
+    let erased = "tidemark put b Paid ref=o-7 inbox=gone-1 email=kept-1; tidemark erase b ref=o-7 --fields inbox --yes --record record";
+    let deadline = r#"tidemark put b Captured n=1; at=$(tidemark read b n=1 --context)
+        echo '{"event_type": "Overdue", "data": {}, "delay_ms": 1, "fire_if": ["'$at': n=1 and @type!=Paid"]}' | tidemark append b"#;
+    shell.ok(&format!("{BEFORE}; {erased}; {RENAME}; {deadline}")).await;
+    shell.prints("tidemark erase --replay record --yes", "the replay leaves email of Paid out").await;
+    shell.prints("tidemark read b", "kept-1").await;
+    wait_until("it fires", async || shell.ok("tidemark read b").await.contains("Overdue")).await;
+}

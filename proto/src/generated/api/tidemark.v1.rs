@@ -4328,6 +4328,9 @@ pub struct CreateGroupResponse {
     /// Set if the request lets retention remove events.
     #[prost(message, optional, tag = "2")]
     pub removes: ::core::option::Option<RetentionPreview>,
+    /// Set if the query lacks a renamed name.
+    #[prost(string, tag = "3")]
+    pub warning: ::prost::alloc::string::String,
 }
 /// The settings are those of `GroupDefinition`; 0 leaves one as it is.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4397,6 +4400,9 @@ pub struct ChangeGroupQueryResponse {
     /// False if counting would have taken more than one page of a read may. Both numbers are lower bounds then.
     #[prost(bool, tag = "4")]
     pub is_exact: bool,
+    /// Set if the query lacks a renamed name.
+    #[prost(string, tag = "5")]
+    pub warning: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SkipBacklogRequest {
@@ -13864,6 +13870,9 @@ pub struct EraseRequest {
     /// For a replay: schemas whose renames count besides those of the boundary, which a backup may predate.
     #[prost(message, repeated, tag = "10")]
     pub schemas: ::prost::alloc::vec::Vec<EventTypeSchema>,
+    /// Only the renames of `schemas` count, so the replay takes the same names as the original.
+    #[prost(bool, tag = "11")]
+    pub only_given_schemas: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EraseResponse {
@@ -13934,6 +13943,9 @@ pub struct ErasureReport {
     /// Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow.
     #[prost(string, repeated, tag = "7")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// False from a release below feature level 24.
+    #[prost(bool, tag = "8")]
+    pub follows_renames: bool,
 }
 /// As the fields of `Erasure`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

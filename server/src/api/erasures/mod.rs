@@ -76,8 +76,9 @@ impl Api {
                 "belongs to an erasure of another boundary or of other fields",
             ));
         }
-        let (own, more) = (Arc::clone(&schemas), request.schemas.clone());
-        let planner = self.environment.blocking(move || renames::erasure_planner(valid, &own, &more)).await?;
+        let (own, message) = (Arc::clone(&schemas), request.clone());
+        let planner =
+            self.environment.blocking(move || renames::erasure_planner(valid, &own, &message)).await?;
         let (planner, Plan { steps, report }) = self.plan_erasure(planner, &boundary).await?;
         let (warnings, mut report) =
             self.environment.blocking(move || (renames::warnings(&report, &schemas), report)).await;

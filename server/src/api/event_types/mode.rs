@@ -1,7 +1,9 @@
 //! Sets the mode of a boundary's schemas, and decides whether the boundary may be strict.
 
+use std::collections::BTreeSet;
+
 use tidemark_proto::{ApiError, text::figures::counted, v1};
-use tidemark_schema::{Schemas, field_of};
+use tidemark_schema::field_of;
 use tidemark_state_machine::{
     Boundary,
     catalog::schemas::{SchemaChange, SchemaMode, SchemasRow, TYPES_MAX},
@@ -11,15 +13,15 @@ use tokio::time::Instant;
 
 use crate::{
     api::Api,
-    schemas::{compile, wording},
+    schemas::{renames::for_names, wording},
 };
 
 /// The change for which stored events are checked.
 #[derive(Clone)]
 pub(super) enum Subject {
     Mode,
-    /// Of a schema of this type.
-    Withdrawal(String),
+    /// Of one of these schemas.
+    Withdrawal(SchemasRow),
 }
 
 impl Api {
@@ -92,15 +94,14 @@ impl Api {
         deadline: Instant,
     ) -> Result<bool, ApiError> {
         let (row, subject) = (row.clone(), subject.clone());
-        let schemas =
-            self.validator.in_turn(boundary.hash(), deadline, move |_| compile(&row, false)).await?;
-        let check = move |census: &Census| check(&schemas, census, &subject, may_read);
+        let check = move |census: &Census| check(&row, census, &subject, may_read);
         Ok(self.with_census(&boundary.definition.name, until, deadline, check).await?.transpose()?.is_some())
     }
 }
 
-fn check(schemas: &Schemas, census: &Census, subject: &Subject, may_read: bool) -> Result<(), ApiError> {
-    let mut unknown = schemas.unknown_in(census);
+fn check(row: &SchemasRow, census: &Census, subject: &Subject, may_read: bool) -> Result<(), ApiError> {
+    let unknown_to = |row| BTreeSet::from_iter(for_names(row, |_| true).unknown_in(census));
+    let mut unknown = unknown_to(row);
     let (field, has) = match subject {
         Subject::Mode if census.unlisted > 0 => {
             return Err(ApiError::invalid(
@@ -109,8 +110,8 @@ fn check(schemas: &Schemas, census: &Census, subject: &Subject, may_read: bool) 
             ));
         }
         Subject::Mode => ("mode", "no schema has"),
-        Subject::Withdrawal(own) => {
-            unknown.retain(|(event_type, name)| event_type == own || name.is_none());
+        Subject::Withdrawal(before) => {
+            unknown = &unknown - &unknown_to(before);
             ("withdraw", "no other schema has")
         }
     };

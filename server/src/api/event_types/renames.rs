@@ -4,13 +4,14 @@ use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use prost::Message;
 use tidemark_proto::{ApiError, query_text::observed_text, v1};
-use tidemark_schema::Schemas;
+use tidemark_schema::{Schemas, field_of};
 use tidemark_state_machine::{
     Boundary, Fault, IndexDefinition,
     catalog::schemas::{self, SchemaMode, SchemasRow},
     command::FEATURE_LEVEL_RENAMES,
     conditional::read_pending,
     consumer_group::{self, GROUPS_MAX},
+    counters::counters,
     index::{
         backfill::{BackfillProgress, built},
         definition::CREATED_MAX,
@@ -32,6 +33,9 @@ const POLL_EVERY: Duration = Duration::from_millis(50);
 /// Of the readers in a refusal, which has to fit into a header.
 const NAMED_BYTES_MAX: usize = 1_500;
 
+/// A search that takes this part of its budget slows appends down.
+const NOTICEABLE_SHARE: u64 = 100;
+
 /// What the renames of some schemas mean for a boundary.
 #[derive(Default)]
 struct Effects {
@@ -39,6 +43,9 @@ struct Effects {
     readers: Vec<String>,
     /// The indexes to create, each after the name of the one that it stands for.
     indexes: Vec<(String, IndexDefinition)>,
+    /// The renamed fields that no index has, in words.
+    unindexed: Vec<String>,
+    events: u64,
 }
 
 impl Effects {
@@ -96,6 +103,12 @@ impl Effects {
                 effects.indexes.push((index.name.clone(), other));
             }
         }
+        let indexed =
+            || present.iter().flat_map(|index| &index.fields).flat_map(|field| field.key.split('.'));
+        let renamed = after.keys_renamed_beyond(before).into_iter();
+        let unindexed = renamed.filter(|(_, key)| !indexed().any(|own| own == *key));
+        effects.unindexed = unindexed.map(|(event_type, key)| field_of(key, event_type)).collect();
+        effects.events = counters(view, boundary.hash())?.events;
         Ok(effects)
     }
 }
@@ -125,7 +138,7 @@ impl Api {
         deadline: Instant,
     ) -> Result<Vec<String>, ApiError> {
         let (name, is_strict) = (&request.boundary, row.mode() == SchemaMode::Strict);
-        let (Effects { readers: mut warnings, indexes }, is_new) =
+        let (Effects { readers: mut warnings, indexes, unindexed, events }, is_new) =
             self.rename_effects(name, Some(row.clone()), deadline).await?;
         if is_strict && !request.confirm && !warnings.is_empty() {
             let mut bytes = 0;
@@ -145,6 +158,18 @@ impl Api {
                 warnings[..named].join("; ")
             );
             return Err(ApiError::invalid("confirm", why));
+        }
+        if is_new && self.has_legacy_schemas(deadline).await {
+            warnings.push(format!(
+                "conditions and deadlines in {name} miss renamed events until all members have feature level 24: append none before that"
+            ));
+        }
+        if is_strict && !unindexed.is_empty() && events > self.limits.check_scan_keys / NOTICEABLE_SHARE {
+            warnings.push(format!(
+                "{name} has no index on {}. A condition that has only one of its names now searches the whole history, and can \
+                 exceed check_scan_keys: if there are such conditions, create that index",
+                wording::listed(unindexed.into_iter())
+            ));
         }
         for (original, index) in indexes {
             let gets = if request.dry_run { "would get" } else { "gets" };

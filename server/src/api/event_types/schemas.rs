@@ -75,8 +75,12 @@ impl Api {
             let (name, is_legacy) = (request.boundary.clone(), self.has_legacy_schemas(deadline).await);
             let checked = self.validator.in_turn(boundary.hash(), deadline, move |_| {
                 let (row, places) = with_declared(before, &declared, is_legacy)?;
-                (row.schemas.len() > known).then(|| compile(&row, is_legacy)).transpose()?;
-                let mut warnings = Vec::new();
+                let compiled = (row.schemas.len() > known).then(|| compile(&row, is_legacy)).transpose()?;
+                let changed = BTreeSet::from_iter(row.schemas[known..].iter().map(|new| &new.event_type));
+                let mut warnings = Vec::from_iter(changed.into_iter().filter_map(|event_type| {
+                    let narrowed = compiled.as_ref()?.narrowed(event_type);
+                    (!narrowed.is_empty()).then(|| wording::narrowed(&name, event_type, narrowed))
+                }));
                 for at in BTreeSet::from_iter(&places) {
                     let SchemaRow { event_type, number, schema, retired, .. } = &row.schemas[*at];
                     let mut own = tidemark_schema::warnings(schema, *at >= known, is_legacy);
@@ -168,10 +172,11 @@ impl Api {
             } else {
                 (found.retired != undo, String::new())
             };
-            let row = change.applied_to(row).map_err(too_large)?;
+            let (subject, row) =
+                (Subject::Withdrawal(row.clone()), change.applied_to(row).map_err(too_large)?);
             if withdraw && !is_done {
                 self.router.await_level(FEATURE_LEVEL_RENAMES, deadline).await?;
-                let (subject, mut until) = (Subject::Withdrawal(event_type.clone()), None);
+                let mut until = None;
                 while row.mode() == SchemaMode::Strict
                     && !self.check_stored(&boundary, &row, (&subject, may_read), &mut until, deadline).await?
                 {

@@ -119,17 +119,7 @@ impl Api {
             wanted.create.as_ref().map(|create| difference(&wanted.boundary, &group.definition, create));
         let difference = difference.unwrap_or_default();
         let warnings = passed.into_iter().chain((!difference.is_empty()).then(|| difference.clone()));
-        let mut misses = None;
-        if let Some(known) = self.catalog.get(&wanted.boundary).filter(|known| known.schemas_id.is_some())
-            && let Some(query) = group.definition.query.clone()
-        {
-            misses = self
-                .validator
-                .with_rules(&known, deadline, move |rules, _| Ok(rules.lacking_names(&query)))
-                .await?;
-        }
-        let warnings =
-            warnings.chain(misses.map(|misses| format!("the group {name} of {} {misses}", wanted.boundary)));
+        let warnings = warnings.chain(self.warn_of_renames(&wanted.boundary, &group, deadline).await);
         let warning = Some(Vec::from_iter(warnings).join("; "));
         let opening = Opening {
             term,

@@ -60,7 +60,16 @@ impl Api {
         Ok(v1::CreateGroupResponse {
             group: Some(self.describe_stored(&request.boundary, &group, deadline).await),
             removes,
+            warning: self.warn_of_renames(&request.boundary, &group, deadline).await.unwrap_or_default(),
         })
+    }
+
+    async fn warn_of_renames(&self, boundary: &str, group: &Group, deadline: Instant) -> Option<String> {
+        let known = self.catalog.get(boundary).filter(|known| known.schemas_id.is_some())?;
+        let query = group.definition.query.clone()?;
+        let misses =
+            self.validator.with_rules(&known, deadline, move |rules, _| Ok(rules.lacking_names(&query)));
+        Some(format!("the group {} of {boundary} {}", group.life.name, misses.await.ok()??))
     }
 
     /// The group exists, even if the leader cannot say any more what it does.

@@ -101,6 +101,7 @@ impl Api {
             dropped: dropped.events,
             passed: passed.events,
             is_exact: dropped.is_exact && passed.is_exact,
+            warning: self.warn_of_renames(boundary, &group, deadline).await.unwrap_or_default(),
         })
     }
 

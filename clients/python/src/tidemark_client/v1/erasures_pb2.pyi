@@ -30,7 +30,7 @@ ERASURE_STATE_SCRUBBING: ErasureState
 ERASURE_STATE_SCRUBBED: ErasureState
 
 class EraseRequest(_message.Message):
-    __slots__ = ("boundary", "query", "fields", "all_except", "release", "reference", "id", "confirm", "release_all", "schemas")
+    __slots__ = ("boundary", "query", "fields", "all_except", "release", "reference", "id", "confirm", "release_all", "schemas", "only_given_schemas")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
@@ -41,6 +41,7 @@ class EraseRequest(_message.Message):
     CONFIRM_FIELD_NUMBER: _ClassVar[int]
     RELEASE_ALL_FIELD_NUMBER: _ClassVar[int]
     SCHEMAS_FIELD_NUMBER: _ClassVar[int]
+    ONLY_GIVEN_SCHEMAS_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     query: _types_pb2.Query
     fields: _containers.RepeatedScalarFieldContainer[str]
@@ -51,7 +52,8 @@ class EraseRequest(_message.Message):
     confirm: bool
     release_all: bool
     schemas: _containers.RepeatedCompositeFieldContainer[_event_types_pb2.EventTypeSchema]
-    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., id: _Optional[str] = ..., confirm: bool = ..., release_all: bool = ..., schemas: _Optional[_Iterable[_Union[_event_types_pb2.EventTypeSchema, _Mapping]]] = ...) -> None: ...
+    only_given_schemas: bool
+    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., id: _Optional[str] = ..., confirm: bool = ..., release_all: bool = ..., schemas: _Optional[_Iterable[_Union[_event_types_pb2.EventTypeSchema, _Mapping]]] = ..., only_given_schemas: bool = ...) -> None: ...
 
 class EraseResponse(_message.Message):
     __slots__ = ("erasure", "report")
@@ -96,7 +98,7 @@ class Erasure(_message.Message):
     def __init__(self, id: _Optional[str] = ..., boundary: _Optional[str] = ..., reference: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[ErasureState, str]] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., finished_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., events: _Optional[int] = ..., contexts: _Optional[int] = ..., dropped_events: _Optional[int] = ..., parked_reasons: _Optional[int] = ..., archived: bool = ..., archived_until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class ErasureReport(_message.Message):
-    __slots__ = ("matches", "removed", "kept", "spared", "changed", "other_names", "warnings")
+    __slots__ = ("matches", "removed", "kept", "spared", "changed", "other_names", "warnings", "follows_renames")
     MATCHES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
@@ -104,6 +106,7 @@ class ErasureReport(_message.Message):
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     OTHER_NAMES_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWS_RENAMES_FIELD_NUMBER: _ClassVar[int]
     matches: int
     removed: _containers.RepeatedCompositeFieldContainer[RemovedField]
     kept: _containers.RepeatedScalarFieldContainer[str]
@@ -111,7 +114,8 @@ class ErasureReport(_message.Message):
     changed: ErasureCounts
     other_names: _containers.RepeatedScalarFieldContainer[str]
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, matches: _Optional[int] = ..., removed: _Optional[_Iterable[_Union[RemovedField, _Mapping]]] = ..., kept: _Optional[_Iterable[str]] = ..., spared: _Optional[int] = ..., changed: _Optional[_Union[ErasureCounts, _Mapping]] = ..., other_names: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    follows_renames: bool
+    def __init__(self, matches: _Optional[int] = ..., removed: _Optional[_Iterable[_Union[RemovedField, _Mapping]]] = ..., kept: _Optional[_Iterable[str]] = ..., spared: _Optional[int] = ..., changed: _Optional[_Union[ErasureCounts, _Mapping]] = ..., other_names: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., follows_renames: bool = ...) -> None: ...
 
 class ErasureCounts(_message.Message):
     __slots__ = ("events", "contexts", "dropped_events", "parked_reasons")

@@ -63,12 +63,14 @@ class CreateGroupRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: bool = ...) -> None: ...
 
 class CreateGroupResponse(_message.Message):
-    __slots__ = ("group", "removes")
+    __slots__ = ("group", "removes", "warning")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     REMOVES_FIELD_NUMBER: _ClassVar[int]
+    WARNING_FIELD_NUMBER: _ClassVar[int]
     group: Group
     removes: _boundaries_pb2.RetentionPreview
-    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ...) -> None: ...
+    warning: str
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ..., warning: _Optional[str] = ...) -> None: ...
 
 class ChangeGroupRequest(_message.Message):
     __slots__ = ("boundary", "name", "ack_timeout_ms", "max_attempts", "shortest_backoff_ms", "longest_backoff_ms", "max_in_flight")
@@ -125,16 +127,18 @@ class ChangeGroupQueryRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., confirm: bool = ...) -> None: ...
 
 class ChangeGroupQueryResponse(_message.Message):
-    __slots__ = ("group", "dropped", "passed", "is_exact")
+    __slots__ = ("group", "dropped", "passed", "is_exact", "warning")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     DROPPED_FIELD_NUMBER: _ClassVar[int]
     PASSED_FIELD_NUMBER: _ClassVar[int]
     IS_EXACT_FIELD_NUMBER: _ClassVar[int]
+    WARNING_FIELD_NUMBER: _ClassVar[int]
     group: Group
     dropped: int
     passed: int
     is_exact: bool
-    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., dropped: _Optional[int] = ..., passed: _Optional[int] = ..., is_exact: bool = ...) -> None: ...
+    warning: str
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., dropped: _Optional[int] = ..., passed: _Optional[int] = ..., is_exact: bool = ..., warning: _Optional[str] = ...) -> None: ...
 
 class SkipBacklogRequest(_message.Message):
     __slots__ = ("boundary", "name", "until_position", "confirm")
