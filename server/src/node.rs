@@ -305,7 +305,7 @@ impl Node {
                 states: relays,
                 options: relay_options(&config),
             };
-            relay::start(parts, source).await?;
+            relay::start_with(parts, source, options::relay_recovery(&config)).await?;
         }
 
         let listeners = CancellationToken::new();

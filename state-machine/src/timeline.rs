@@ -7,7 +7,9 @@ use prost::Message;
 use tidemark_proto::record::{Ancestor, ImportedHistory, TimelineRow};
 use tidemark_storage::{EventId, Position, Read, contract::Batch, metadata, tables};
 
-use crate::{boundary::Boundary, command::IMPORTED_ID_MAX, fault::Fault, read, state::State};
+use crate::{
+    boundary::Boundary, catalog::archive, command::IMPORTED_ID_MAX, fault::Fault, read, state::State,
+};
 
 /// A restored cluster skips this many event ids, which the old one may have assigned: at a million per second, those of 19 hours.
 pub const SKIPPED_EVENT_IDS: u64 = 1 << 36;
@@ -63,11 +65,16 @@ impl Timeline {
             is_between(ancestor.last_event_id, ancestor.skipped_to)
                 || is_between(ancestor.second_skip_after, ancestor.second_skip_to)
         });
-        // A state whose clock has passed a position has its id, too. Larger ids only stand for the end of a bucket.
-        let was_never_assigned = (1..head.commit_position).contains(&position.commit_position)
-            && is_between(head.prepare_position.unsigned_abs(), IMPORTED_ID_MAX);
-        let ancestor = skipping.or_else(|| ancestors.next_back().filter(|_| was_never_assigned))?;
+        let ancestor =
+            skipping.or_else(|| ancestors.next_back().filter(|_| was_never_assigned(position, head)))?;
         Some(end(ancestor.clock_ms, ancestor.last_event_id))
+    }
+
+    /// The head that an imported boundary had in its source.
+    pub fn imported_to(&self, boundary: &Boundary) -> Option<Position> {
+        let import = self.0.imports.iter().find(|import| import.incarnation == boundary.incarnation.get())?;
+        let id = if import.last_event_id > 0 { import.last_event_id } else { import.finished_id };
+        Some(Position::new(boundary.clock_bucket(import.clock_ms), EventId::new(id).ok()?))
     }
 
     /// Whether the second skip after the latest restore is still to come.
@@ -93,11 +100,21 @@ pub fn lost(
     if position <= Position::START {
         return Ok(None);
     }
-    let timeline = Timeline::read(source)?;
-    if timeline == Timeline::default() {
+    let (timeline, has_taken_over) = (Timeline::read(source)?, archive::read(source)?.timeline > 1);
+    if timeline == Timeline::default() && !has_taken_over {
         return Ok(None);
     }
-    Ok(timeline.lost(boundary, position, read::head(source, boundary)?))
+    let head = read::head(source, boundary)?;
+    // A cluster that has undone a promotion has no ancestor, and does not know where the other history began.
+    let undone = (has_taken_over && was_never_assigned(position, head)).then_some(Position::START);
+    Ok(timeline.lost(boundary, position, head).or(undone))
+}
+
+/// Whether the clock of `head` has passed `position`, but its ids have not. The largest ids only stand for the end of a bucket.
+pub fn was_never_assigned(position: Position, head: Position) -> bool {
+    (1..head.commit_position).contains(&position.commit_position)
+        && position.prepare_position > head.prepare_position
+        && position.prepare_position.unsigned_abs() < IMPORTED_ID_MAX
 }
 
 /// As [`lost`], for the first position of a read. A reader that continues after a valid position asks for the next id, which may be

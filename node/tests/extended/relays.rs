@@ -1,6 +1,7 @@
 //! Relays to real NATS servers: hints and events, on one node at a time, through restarts of either side.
 
 mod edges;
+mod recovery;
 
 use std::{path::Path, time::Duration};
 
@@ -295,7 +296,7 @@ async fn hints_come_at_the_beginning_after_changes_and_after_a_reconnect() {
         save(&client, 8..9).await;
         hint(&mut hints).await;
         wait_until("the relay runs again", async || {
-            let (_, status) = relay(&client).await.expect("somebody publishes");
+            let Some((_, status)) = relay(&client).await else { return false };
             assert_eq!(status.mode(), v1::RelayMode::Hint);
             status.state() == v1::RelayState::Running
         })

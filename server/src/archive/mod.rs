@@ -13,7 +13,7 @@ use futures::{FutureExt, future::join};
 use parking_lot::Mutex;
 use tidemark_proto::{
     ApiError,
-    record::{ArchiveProgress, ArchiveReport},
+    record::{ArchiveProgress, ArchiveReport, ArchiveTimeline},
     v1,
 };
 use tidemark_raft::{
@@ -191,6 +191,17 @@ impl Archiver {
             }
         }
         owned.map(|()| tip)
+    }
+
+    /// The timelines that this cluster has superseded, by the archive as it is now. It records if the cluster is superseded itself.
+    pub(crate) async fn earlier_timelines(&self) -> Result<Vec<ArchiveTimeline>, Error> {
+        let row = self.row();
+        if row.state() != ArchiveState::Started {
+            return Ok(Vec::new());
+        }
+        let mut timelines = self.survey(&row).await?.manifest().timelines.clone();
+        timelines.pop();
+        Ok(timelines)
     }
 
     /// Nobody records a gap while a voter that could write has the next entry.

@@ -408,6 +408,12 @@ settings! {
         /// What a relay does when its stream was deleted: `stop`, and say so; or `replay`, which publishes all events again, also
         /// into a stream that was purged.
         missing_stream: MissingStream as Name = MissingStream::Stop;
+        /// `OLD:NEW` lets the cluster with the identity NEW take the streams of OLD, whose relays then stop. A stopped relay
+        /// prints the value. Separate several by commas.
+        take_over: Option<String> as Optional<Text> = None, shown "none";
+        /// The `Tidemark-Position` after which the relay of a restored boundary begins, if its stream no longer shows that. A
+        /// stopped relay prints the value. Separate several by commas.
+        resume_after: Option<String> as Optional<Text> = None, shown "none";
     }
 
     /// Continuous backup; `docs/operations/archive.md` explains it. Changed files take effect without a restart.

@@ -100,6 +100,13 @@ pub(super) fn relay_options(config: &Config) -> relay::Options {
     }
 }
 
+pub(super) fn relay_recovery(config: &Config) -> relay::Recovery {
+    relay::Recovery {
+        take_over: config.nats.take_over.clone(),
+        resume_after: config.nats.resume_after.clone(),
+    }
+}
+
 pub(super) fn engine(config: &Config) -> Result<Arc<dyn Engine>, StartError> {
     let bytes = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
     let (name, mode) = match config.engine {

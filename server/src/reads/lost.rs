@@ -60,7 +60,10 @@ impl StateReader {
             return Some(first);
         };
         let head = Position::new(boundary.clock_bucket(clock_ms), EventId::new(last_event_id).ok()?);
-        positions.find(|position| known.timeline.lost(&boundary, *position, head).is_some())
+        positions.find(|position| {
+            known.timeline.lost(&boundary, *position, head).is_some()
+                || timeline::was_never_assigned(*position, head) && self.raft.archive().borrow().timeline > 1
+        })
     }
 
     /// The clusters whose state this one began with, the oldest first.

@@ -2,7 +2,7 @@
 
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
-use async_nats::{Client, connection::State};
+use async_nats::{Client, ConnectErrorKind, ToServerAddrs, connection::State};
 use parking_lot::Mutex;
 use tidemark_raft::environment::Executor;
 use tokio::sync::watch;
@@ -113,12 +113,35 @@ impl Connection {
     }
 }
 
+/// Finds what would keep relays from starting, and connects to nothing.
+pub(crate) async fn check_source(source: &Source) -> Result<(), ConnectError> {
+    match source {
+        Source::Configured(options) => prepare(options).await.map(drop),
+        Source::Client(_) => Ok(()),
+    }
+}
+
+/// Everything that can fail. The client reads the files of TLS at each attempt to connect.
+async fn prepare(options: &ConnectOptions) -> Result<async_nats::ConnectOptions, ConnectError> {
+    if let Err(error) = options.urls.to_server_addrs() {
+        let source = async_nats::ConnectError::with_source(ConnectErrorKind::ServerParse, error);
+        return Err(ConnectError::Client { urls: options.urls.join(","), source });
+    }
+    let connecting = async_nats::ConnectOptions::new();
+    let Some(path) = &options.credentials else { return Ok(connecting) };
+    connecting
+        .credentials_file(path)
+        .await
+        .map_err(|source| ConnectError::Credentials { path: path.clone(), source })
+}
+
 async fn connect(
     options: ConnectOptions,
     node_id: u64,
     last_error: Arc<Mutex<Option<String>>>,
 ) -> Result<Client, ConnectError> {
-    let mut connecting = async_nats::ConnectOptions::new()
+    let mut connecting = prepare(&options)
+        .await?
         .name(format!("tidemark node {node_id}"))
         .retry_on_initial_connect()
         .max_reconnects(None)
@@ -143,12 +166,6 @@ async fn connect(
                 }
             }
         });
-    if let Some(path) = options.credentials {
-        connecting = match connecting.credentials_file(&path).await {
-            Ok(connecting) => connecting,
-            Err(source) => return Err(ConnectError::Credentials { path, source }),
-        };
-    }
     if let Some(path) = options.tls_ca {
         connecting = connecting.add_root_certificates(path);
     }
@@ -172,5 +189,28 @@ async fn watch_state(connection: Connection, made: watch::Sender<Option<u64>>, s
         let now = is_there.then_some(connects);
         made.send_if_modified(|known| std::mem::replace(known, now) != now);
         tokio::time::sleep(LOOK).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_check_finds_wrong_urls_and_credentials_and_does_not_connect() {
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        server.set_nonblocking(true).unwrap();
+        let check = async |scheme, credentials| {
+            let urls = vec![format!("{scheme}://{}", server.local_addr().unwrap())];
+            check_source(&Source::Configured(ConnectOptions { urls, credentials, ..Default::default() }))
+                .await
+        };
+        check("nats", None).await.unwrap();
+        assert!(matches!(check("http", None).await, Err(ConnectError::Client { .. })));
+        let empty = tempfile::NamedTempFile::new().unwrap();
+        for file in [empty.path().to_owned(), empty.path().join("missing")] {
+            assert!(matches!(check("nats", Some(file)).await, Err(ConnectError::Credentials { .. })));
+        }
+        assert!(server.accept().is_err());
     }
 }

@@ -11,7 +11,7 @@ use async_nats::jetstream::{
     self,
     context::{PublishError, PublishErrorKind},
     publish::PublishAck,
-    stream::Stream,
+    stream::{Info, Stream},
 };
 use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
@@ -26,7 +26,8 @@ use tokio::{sync::watch, time::Instant};
 use super::{
     BACKOFF_MAX, BACKOFF_MIN, Shared, Stop,
     message::{self, End, Messages},
-    stream::{message_bytes_max, removal},
+    owner::Owner,
+    stream::{Opened, message_bytes_max, removal},
 };
 use crate::{
     api::Api, config::RelayMode, convert::position_from_message, lease_holder::HeldLease,
@@ -41,6 +42,9 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A checkpoint is stored this often while there is something to store.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(1);
+
+/// A relay publishes for at most this long without checking that the stream is still its cluster's.
+const OWNER_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// The pause before a retry after a fault that only an operator can fix.
 const STUCK_PAUSE: Duration = Duration::from_secs(15);
@@ -99,6 +103,8 @@ impl EventRelay {
         let mut backoff = BACKOFF_MIN;
         loop {
             let before = *self.reached.borrow();
+            let mut archive = self.shared.raft.archive();
+            let token = archive.borrow().token;
             let Err(stop) = self.session().await;
             if *self.reached.borrow() > before {
                 backoff = BACKOFF_MIN;
@@ -121,7 +127,8 @@ impl EventRelay {
                     STUCK_PAUSE
                 }
             };
-            tokio::time::sleep(pause).await;
+            // A take-over of the archive brings the streams along.
+            let _ = tokio::time::timeout(pause, archive.wait_for(|row| row.token != token)).await;
             backoff = (backoff * 2).min(BACKOFF_MAX);
         }
     }
@@ -139,14 +146,14 @@ impl EventRelay {
             .build(connection.client().clone());
         let publishing = async {
             let known = *self.end.lock();
-            let (stream, end) = self.open_stream(&context, known).await?;
-            self.log_break(end.position).await?;
+            let opened = self.open_stream(&context, known).await?;
+            let end = opened.end;
             // What was known may be beyond an end that the stream has lost.
             *self.end.lock() = known.map(|_| end);
             self.reached.send_if_modified(|reached| std::mem::replace(reached, end.position) != end.position);
             self.shown.reached(end.position);
             self.shown.is(v1::RelayState::Running);
-            self.publish_after(&context, &stream, end).await
+            self.publish_after(&context, opened).await
         };
         tokio::select! {
             stopped = publishing => stopped,
@@ -155,25 +162,16 @@ impl EventRelay {
         }
     }
 
-    /// The stream keeps the messages of events that a restore has lost, and goes on after them.
-    async fn log_break(&self, end: Position) -> Result<(), Stop> {
-        let checked =
-            self.api()?.reads().check_survived(self.name(), end, Instant::now() + ACK_TIMEOUT).await;
-        if let Some(last) = checked.err().and_then(|error| error.as_history_lost()?.last_position) {
-            let survived = position_from_message(&last);
-            tracing::warn!(boundary = self.name(), %survived, %end, "a relay continues after events that a restore has lost");
-        }
-        Ok(())
-    }
-
     async fn publish_after(
         &self,
         context: &jetstream::Context,
-        stream: &Stream,
-        mut end: End,
+        Opened { stream, own, mut end, later }: Opened,
     ) -> Result<std::convert::Infallible, Stop> {
+        let (stream, mut checked_at) = (&stream, Instant::now());
         let mut messages = Messages {
             publisher: self.shared.publisher(&self.held),
+            cluster: own.cluster,
+            is_pipelined: false,
             incarnation: self.boundary.incarnation,
             bytes_max: self.bytes_max(&stream.cached_info().config),
         };
@@ -185,9 +183,25 @@ impl EventRelay {
         // A replay into a purged stream waits until the duplicate window has passed.
         let replays = removal(&stream.cached_info().config).is_replayed(self.shared.options.missing_stream);
         loop {
+            if !waiting.is_empty() && checked_at.elapsed() >= OWNER_CHECK_EVERY {
+                self.check_owner(&self.info(stream).await?, own).await?;
+                checked_at = Instant::now();
+            }
             while in_flight.len() < window
                 && let Some(event) = waiting.pop_front()
             {
+                messages.is_pipelined = !in_flight.is_empty();
+                let position = position_from_message(&event.position.unwrap_or_default());
+                if later.contains(&position) {
+                    // The checkpoint must not pass messages that are not acknowledged.
+                    if messages.is_pipelined {
+                        waiting.push_front(event);
+                        break;
+                    }
+                    end.position = position;
+                    self.advance(end);
+                    continue;
+                }
                 let message = self.publish(context, stream, &mut messages, &event, end).await?;
                 end = message.end;
                 in_flight.push_back(message);
@@ -206,7 +220,7 @@ impl EventRelay {
                 message = events.next(), if waiting.is_empty() => {
                     match message.ok_or_else(|| Stop::Failed("the events ended".to_owned()))??.item {
                         Some(Item::Events(batch)) => waiting.extend(batch.into_events()?),
-                        Some(Item::Heartbeat(_)) if in_flight.is_empty() => self.check_end(stream, end).await?,
+                        Some(Item::Heartbeat(_)) if in_flight.is_empty() => self.check_end(stream, own, end).await?,
                         Some(_) | None => {}
                     }
                 }
@@ -214,13 +228,18 @@ impl EventRelay {
         }
     }
 
+    async fn info(&self, stream: &Stream) -> Result<Info, Stop> {
+        stream.get_info().await.map_err(|error| self.failed("look at", error))
+    }
+
     fn bytes_max(&self, config: &jetstream::stream::Config) -> usize {
         message_bytes_max(config).min(self.shared.connection.client().max_payload())
     }
 
     /// In a cluster of NATS, the server that has the stream may lose messages while this connection stays.
-    async fn check_end(&self, stream: &Stream, end: End) -> Result<(), Stop> {
-        let info = stream.get_info().await.map_err(|error| self.failed("look at", error))?;
+    async fn check_end(&self, stream: &Stream, own: Owner, end: End) -> Result<(), Stop> {
+        let info = self.info(stream).await?;
+        self.check_owner(&info, own).await?;
         match info.state.last_sequence {
             last if last == end.sequence => Ok(()),
             last => Err(Stop::Moved(format!("its last number is {last} and not {}", end.sequence))),
@@ -240,7 +259,7 @@ impl EventRelay {
         let mut message = messages.of(event, position, end);
         if message.as_ref().is_none_or(|(headers, _)| headers.get(message::OMITTED).is_some()) {
             // An operator may have raised the limits of the stream.
-            let info = stream.get_info().await.map_err(|error| self.failed("look at", error))?;
+            let info = self.info(stream).await?;
             messages.bytes_max = self.bytes_max(&info.config);
             message = messages.of(event, position, end);
         }
@@ -277,7 +296,12 @@ impl EventRelay {
                 ack.sequence,
                 if ack.duplicate { ", because the stream already had it" } else { "" }
             ))),
-            Err(error) if error.kind() == PublishErrorKind::WrongLastSequence => {
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    PublishErrorKind::WrongLastSequence | PublishErrorKind::WrongLastMessageId
+                ) =>
+            {
                 Err(Stop::Moved(format!("the event at {position} does not follow its last message")))
             }
             Err(error) => Err(Stop::Failed(format!("publish the event at {position}: {error}"))),

@@ -2,9 +2,9 @@
 
 use std::{fmt, str::FromStr};
 
-use async_nats::HeaderMap;
+use async_nats::{HeaderMap, jetstream::message::StreamMessage};
 use bytes::Bytes;
-use tidemark_proto::{TRACEPARENT_KEY, TRACESTATE_KEY, v1};
+use tidemark_proto::{ClusterIdentity, TRACEPARENT_KEY, TRACESTATE_KEY, v1};
 use tidemark_state_machine::seeded;
 use tidemark_storage::{EventId, Position};
 
@@ -12,6 +12,15 @@ use crate::convert::attributes_to_json;
 
 /// The place of an event, with the incarnation of its boundary.
 pub(super) const POSITION: &str = "Tidemark-Position";
+
+/// The identity of the cluster that has published an event. Earlier releases leave it out.
+pub(super) const CLUSTER: &str = "Tidemark-Cluster";
+
+/// The epoch of the publisher's lease, which is an event id of its cluster.
+pub(super) const EPOCH: &str = "Tidemark-Epoch";
+
+/// When an event has happened.
+pub(super) const DATE: &str = "Tidemark-Date-Ms";
 
 /// The label of an event.
 pub(super) const EVENT_ID: &str = "Tidemark-Event-Id";
@@ -21,6 +30,10 @@ pub(super) const OMITTED: &str = "Tidemark-Omitted";
 
 /// JetStream keeps the length of the headers in 16 bits and refuses longer ones (error 10097).
 const HEADER_BYTES_MAX: usize = u16::MAX as usize;
+
+pub(super) fn header<T: FromStr>(message: &StreamMessage, name: &str) -> Option<T> {
+    message.headers.get(name)?.as_str().parse().ok()
+}
 
 /// The subject of the hints of a boundary.
 pub(super) fn hint_subject(prefix: &str, boundary: &str) -> String {
@@ -120,7 +133,7 @@ impl Publisher {
     pub(super) fn headers(self) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.insert("Tidemark-Node", self.node_id.to_string().as_str());
-        headers.insert("Tidemark-Epoch", self.epoch.to_string().as_str());
+        headers.insert(EPOCH, self.epoch.to_string().as_str());
         headers
     }
 }
@@ -137,6 +150,9 @@ pub(super) struct End {
 /// Makes the messages of one stream.
 pub(super) struct Messages {
     pub(super) publisher: Publisher,
+    pub(super) cluster: ClusterIdentity,
+    /// Whether the previous message is not acknowledged yet.
+    pub(super) is_pipelined: bool,
     pub(super) incarnation: EventId,
     /// Of headers and payload together.
     pub(super) bytes_max: usize,
@@ -197,7 +213,12 @@ impl Messages {
         if !seeded!(RelayFromCheckpoint) {
             // A second protection against repeats, within the stream's duplicate window.
             headers.insert(async_nats::header::NATS_MESSAGE_ID, origin(position));
+            if self.is_pipelined {
+                // If another cluster's message has displaced the previous one, the number alone would still fit.
+                headers.insert(async_nats::header::NATS_EXPECTED_LAST_MESSAGE_ID, origin(end.position));
+            }
         }
+        headers.insert(CLUSTER, self.cluster.to_string());
         headers.insert(POSITION, origin(position));
         headers.insert("Tidemark-Previous", origin(end.position));
         headers
@@ -213,7 +234,7 @@ fn add_parts(headers: &mut HeaderMap, event: &v1::Event, omitted: &[Part]) -> By
         headers.insert("Content-Type", header_text(&event.content_type));
         if let Some(at) = &event.date_created {
             let ms = at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos / 1_000_000));
-            headers.insert("Tidemark-Date-Ms", ms.to_string());
+            headers.insert(DATE, ms.to_string());
         }
     }
     if !event.metadata.is_empty() && !omitted.contains(&Part::Metadata) {
@@ -261,9 +282,15 @@ mod tests {
         let (publisher, end) =
             (Publisher { node_id: 1, epoch: EventId::ZERO }, End { sequence: 0, position: Position::START });
         let of = |event: &v1::Event, bytes_max| {
-            Messages { publisher, incarnation: EventId::ZERO, bytes_max }
-                .of(event, Position::START, end)
-                .unwrap()
+            Messages {
+                publisher,
+                cluster: ClusterIdentity::new([1; 16], None),
+                is_pipelined: true,
+                incarnation: EventId::ZERO,
+                bytes_max,
+            }
+            .of(event, Position::START, end)
+            .unwrap()
         };
         let plain = v1::Event { data: "{}".into(), metadata: "{}".into(), ..Default::default() };
         let (whole, traced) = (of(&plain, usize::MAX), v1::Event { traceparent: "t".into(), ..plain });
@@ -315,7 +342,13 @@ mod tests {
         };
         let origin = "1/2/3".parse::<Origin>().expect("it is one");
         let publisher = Publisher { node_id: 2, epoch: EventId::new(5).expect("in range") };
-        let messages = Messages { publisher, incarnation: origin.incarnation, bytes_max: 1_000 };
+        let messages = Messages {
+            publisher,
+            cluster: ClusterIdentity::new([1; 16], None),
+            is_pipelined: true,
+            incarnation: origin.incarnation,
+            bytes_max: 1_000,
+        };
         let end = End { sequence: 41, position: Position::START };
         let (headers, _) = messages.of(&event, origin.position, end).expect("it fits");
         let value = |name: &str| headers.get(name).map(|value| value.as_str().to_owned());
@@ -323,6 +356,7 @@ mod tests {
         assert_eq!(value("Tidemark-Metadata").as_deref(), Some("{\"k\": 1}"));
         assert_eq!(value("Tidemark-Attributes").as_deref(), Some("{\"n\\n\":-3}"));
         assert_eq!(value("Nats-Expected-Last-Sequence").as_deref(), Some("41"));
+        assert_eq!(value("Nats-Expected-Last-Msg-Id").as_deref(), Some("1/0/0"));
         assert_eq!(value(POSITION).as_deref(), Some("1/2/3"));
         assert_eq!((value("Tidemark-Node"), value("Tidemark-Epoch")), (Some("2".into()), Some("5".into())));
     }

@@ -9,7 +9,9 @@
 mod connection;
 mod events;
 mod hints;
+mod history;
 mod message;
+mod owner;
 mod resume;
 mod stream;
 mod supervisor;
@@ -19,6 +21,7 @@ pub use crate::{
     relay_status::RelayStates,
 };
 pub use connection::ConnectError;
+pub(crate) use connection::check_source;
 
 use std::{
     path::PathBuf,
@@ -28,6 +31,7 @@ use std::{
 
 use tidemark_proto::{ApiError, v1::RelayState};
 use tidemark_raft::{Handle, environment::Environment};
+use tokio::sync::OnceCell;
 
 use self::{connection::Connection, message::Publisher};
 use crate::{
@@ -54,6 +58,17 @@ pub struct Options {
     pub replicas: usize,
     /// What happens when a stream is gone.
     pub missing_stream: MissingStream,
+}
+
+/// What an operator has decided after a recovery. The fields are the settings of `nats`.
+#[derive(Default)]
+pub(crate) struct Recovery {
+    pub(crate) take_over: Option<String>,
+    pub(crate) resume_after: Option<String>,
+}
+
+fn entries(setting: Option<&str>) -> impl Iterator<Item = &str> {
+    setting.unwrap_or_default().split(',').map(str::trim)
 }
 
 /// How NATS is reached.
@@ -105,6 +120,8 @@ struct Shared {
     api: Weak<Api>,
     states: Arc<RelayStates>,
     options: Options,
+    recovery: Recovery,
+    has_asked_archive: OnceCell<()>,
     connection: Connection,
 }
 
@@ -128,10 +145,24 @@ impl Shared {
 ///
 /// [`ConnectError`] of files that the configuration names. A server that cannot be reached is tried again for ever.
 pub async fn start(parts: Parts, source: Source) -> Result<(), ConnectError> {
+    start_with(parts, source, Recovery::default()).await
+}
+
+pub(crate) async fn start_with(parts: Parts, source: Source, recovery: Recovery) -> Result<(), ConnectError> {
     let Parts { raft, environment, leases, catalog, api, states, options } = parts;
     let node_id = raft.identity().node_id;
     let connection = Connection::open(source, node_id, &*environment.executor, Arc::clone(&states)).await?;
-    let shared = Arc::new(Shared { raft, leases, catalog, api, states, options, connection });
+    let shared = Arc::new(Shared {
+        raft,
+        leases,
+        catalog,
+        api,
+        states,
+        options,
+        recovery,
+        has_asked_archive: OnceCell::new(),
+        connection,
+    });
     environment.executor.spawn(Box::pin(hints::listen(Arc::clone(&shared))));
     environment.executor.spawn(Box::pin(supervisor::run(shared, Arc::clone(&environment.executor))));
     Ok(())

@@ -1,22 +1,24 @@
 //! Finds or creates the stream of a relay, and finds its end.
 
-use std::{fmt::Display, time::Duration};
+use std::{collections::BTreeSet, fmt::Display, time::Duration};
 
 use async_nats::jetstream::{
     Context, ErrorCode,
     context::GetStreamErrorKind,
     message::StreamMessage,
-    stream::{Config, RawMessageErrorKind, RetentionPolicy, StorageType, Stream},
+    stream::{Config, RetentionPolicy, StorageType, Stream},
 };
 use futures::{TryStreamExt, stream};
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::{PositionReader, counters::counters, positions, read};
+use tidemark_state_machine::{counters::counters, read};
 use tidemark_storage::Position;
 
 use super::{
     Stop,
     events::EventRelay,
-    message::{self, End, Origin},
+    history::{History, Overlap},
+    message::{self, End},
+    owner::Owner,
     resume::{Evidence, Removal, Resume, resume},
 };
 use crate::{
@@ -30,30 +32,54 @@ const RECORD_BYTES_MAX: usize = 32 << 20;
 /// What a record holds beside headers and payload, in bytes at most: the subject, numbers and a checksum.
 const RECORD_OVERHEAD_BYTES: usize = 1 << 10;
 
+/// A stream that this cluster may publish to.
+pub(super) struct Opened {
+    pub(super) stream: Stream,
+    pub(super) own: Owner,
+    pub(super) end: End,
+    /// Events after `end` that it already has.
+    pub(super) later: BTreeSet<Position>,
+}
+
 impl EventRelay {
-    /// The stream and its end; it is created if it has never been there. `known` is its end as this holder knew it last.
-    pub(super) async fn open_stream(
-        &self,
-        context: &Context,
-        known: Option<End>,
-    ) -> Result<(Stream, End), Stop> {
-        let (checkpoint, removed_to) = self.checkpoint().await?;
+    /// The stream is created if it has never been there. `known` is its end as this holder knew it last.
+    pub(super) async fn open_stream(&self, context: &Context, known: Option<End>) -> Result<Opened, Stop> {
+        let history = self.history().await?;
+        let History { own, checkpoint, removed_to, .. } = history;
         let published = known.map_or(checkpoint, |known| known.position.max(checkpoint));
         // Check the lease first: a former holder must not continue from what its successor has published.
         self.check()?;
-        let stream = self.find_or_create(context, published).await?;
-        let last = self.last_message(&stream).await?;
-        let info = stream.cached_info();
+        let stream = self.find_or_create(context, published, own).await?;
+        let (info, last) = (stream.cached_info(), self.last_message(&stream).await?);
+        let own_last = last.as_ref().map(|last| self.own_position(last, &history)).transpose()?.flatten();
+        self.claim(context, info, last.as_ref(), &history).await?;
+        let last = last.map(|last| last.sequence);
         // A message may have come between the two questions.
-        let sequence = info.state.last_sequence.max(last.map_or(0, |last| last.sequence));
+        let sequence = info.state.last_sequence.max(last.unwrap_or(0));
         if let Some(known) = known {
-            self.check_messages(&stream, known, sequence, removed_to).await?;
+            self.check_messages(&stream, known, sequence, &history).await?;
         }
+        let Overlap { up_to, later } = match last.filter(|_| own_last.is_none()) {
+            Some(last) => {
+                tracing::warn!(
+                    stream = self.stream,
+                    "a relay continues after messages of another cluster or incarnation"
+                );
+                self.overlap(&stream, last, &history).await?
+            }
+            None => Overlap { up_to: own_last, ..Overlap::default() },
+        };
+        // Only a stream without any message counts as purged.
+        let policy = if last.is_some() { MissingStream::Stop } else { self.shared.options.missing_stream };
+        let last = last.zip(up_to).map(|(sequence, position)| End { sequence, position });
+        let kept = up_to.unwrap_or(Position::START);
         let evidence = Evidence { sequence, last, known, checkpoint, removal: removal(&info.config) };
-        let position = match resume(evidence, self.shared.options.missing_stream) {
+        let position = match resume(evidence, policy) {
             Resume::After(position) => position,
+            Resume::AtMostAfter(_) if published == Position::START && own_last.is_none() => {
+                self.beginning(&history).await?.max(kept)
+            }
             Resume::AtMostAfter(position) => {
-                let kept = last.map_or(Position::START, |last| last.position);
                 self.nth_event(sequence).await?.map_or(position, |nth| nth.min(position)).max(kept)
             }
         };
@@ -61,20 +87,15 @@ impl EventRelay {
             tracing::warn!(stream = self.stream, after = %position, %published, "a relay publishes again what its stream lacks");
         }
         // Events that the boundary has removed cannot come again. The next message names the last of them, which shows the gap.
-        Ok((stream, End { sequence, position: position.max(removed_to) }))
+        Ok(Opened { stream, own, end: End { sequence, position: position.max(removed_to) }, later })
     }
 
-    /// The checkpoint, and how far the boundary has removed its events.
-    async fn checkpoint(&self) -> Result<(Position, Position), Stop> {
-        let api = self.api()?;
-        let found = api.reads().read_for_duty(&self.boundary, api.deadline(None), |snapshot, boundary| {
-            let checkpoint = positions::committed(snapshot, boundary.hash(), &PositionReader::Relay)?;
-            Ok((checkpoint.map_or(Position::START, |checkpoint| checkpoint.position), boundary.removed_to))
-        });
-        Ok(found.await?)
-    }
-
-    async fn find_or_create(&self, context: &Context, published: Position) -> Result<Stream, Stop> {
+    async fn find_or_create(
+        &self,
+        context: &Context,
+        published: Position,
+        own: Owner,
+    ) -> Result<Stream, Stop> {
         let (name, subjects) = (&self.stream, self.subjects());
         match context.get_stream(name).await {
             Ok(stream) if stream.cached_info().config.subjects.contains(&subjects) => return Ok(stream),
@@ -99,7 +120,7 @@ impl EventRelay {
         self.check()?;
         let config = Config {
             name: name.clone(),
-            description: Some(format!("events of the Tidemark boundary {}", self.name())),
+            description: Some(format!("{own} events of the boundary {}", self.name())),
             subjects: vec![subjects],
             storage: StorageType::File,
             num_replicas: self.shared.options.replicas,
@@ -110,15 +131,14 @@ impl EventRelay {
         Ok(stream)
     }
 
-    async fn last_message(&self, stream: &Stream) -> Result<Option<End>, Stop> {
+    async fn last_message(&self, stream: &Stream) -> Result<Option<StreamMessage>, Stop> {
         let state = &stream.cached_info().state;
         if state.messages == 0 {
             return Ok(None);
         }
         // The very last number may be that of a message that was removed.
         let message = stream.get_last_raw_message_by_subject(&self.subjects()).await;
-        let message = message.map_err(|error| self.failed("read the last message of", error))?;
-        Ok(Some(End { sequence: message.sequence, position: self.position_in(&message)? }))
+        message.map(Some).map_err(|error| self.failed("read the last message of", error))
     }
 
     /// Checks that the messages after `known` leave no event out and repeat none: other relays may have published them,
@@ -128,21 +148,19 @@ impl EventRelay {
         stream: &Stream,
         known: End,
         sequence: u64,
-        removed_to: Position,
+        history: &History,
     ) -> Result<(), Stop> {
-        let from = if known.position > removed_to { known.position } else { Position::START };
+        let from = if known.position > history.removed_to { known.position } else { Position::START };
         let mut events = self.positions(from, v1::Direction::Ascending)?;
         let (mut before, mut expected) = (known.position, Some(known.position));
         for number in known.sequence + 1..=sequence {
-            let found = match stream.get_raw_message(number).await {
-                Ok(message) => self.position_in(&message)?,
-                Err(error) if error.kind() != RawMessageErrorKind::NoMessageFound => {
-                    return Err(self.failed(&format!("read message {number} of"), error));
-                }
-                Err(_) if self.was_deleted(stream, number).await? => continue,
-                // The stream no longer shows which event it was.
-                Err(_) => return Ok(()),
+            let found = match self.message(stream, number).await? {
+                Some(message) => self.own_position(&message, history)?,
+                None if self.was_deleted(stream, number).await? => continue,
+                None => None,
             };
+            // The stream no longer shows which event it was, or another history begins here.
+            let Some(found) = found else { return Ok(()) };
             while expected.is_some_and(|expected| expected <= before) {
                 expected = events.try_next().await?;
             }
@@ -163,9 +181,7 @@ impl EventRelay {
     /// Whether a client deleted this very message, and no limit of the stream did.
     async fn was_deleted(&self, stream: &Stream, number: u64) -> Result<bool, Stop> {
         let info = stream.get_info().await.map_err(|error| self.failed("look at", error))?;
-        let leaves_holes =
-            removal(&info.config) == Removal::ByConsumers || info.config.max_messages_per_subject > 0;
-        Ok(number > info.state.first_sequence && !leaves_holes)
+        Ok(number > info.state.first_sequence && !leaves_holes(&info.config))
     }
 
     /// The event that has the number `sequence` if every event has a message; nothing if there is none after it. Counting back
@@ -190,7 +206,7 @@ impl EventRelay {
     }
 
     /// The positions of the events from `from` on. Nothing is read before the first one is asked for.
-    fn positions(
+    pub(super) fn positions(
         &self,
         from: Position,
         direction: v1::Direction,
@@ -212,19 +228,6 @@ impl EventRelay {
         Ok(Box::pin(pages.try_flatten()))
     }
 
-    /// The event that a message is of. One of another incarnation comes before all events of this one, which may have been
-    /// imported with older positions.
-    fn position_in(&self, message: &StreamMessage) -> Result<Position, Stop> {
-        match message.headers.get(message::POSITION).and_then(|text| text.as_str().parse::<Origin>().ok()) {
-            Some(origin) if origin.incarnation == self.boundary.incarnation => Ok(origin.position),
-            Some(_) => Ok(Position::START),
-            None => Err(Stop::Stuck(format!(
-                "message {} of the stream {} was not published by a relay: remove it",
-                message.sequence, self.stream
-            ))),
-        }
-    }
-
     fn subjects(&self) -> String {
         message::event_subjects(&self.shared.options.prefix, self.name())
     }
@@ -239,6 +242,11 @@ pub(super) fn message_bytes_max(config: &Config) -> usize {
     let limit = |value: i64| usize::try_from(value).ok().filter(|value| *value > 0).unwrap_or(usize::MAX);
     let record_bytes = limit(config.max_bytes).min(RECORD_BYTES_MAX);
     limit(config.max_message_size.into()).min(record_bytes - RECORD_OVERHEAD_BYTES.min(record_bytes / 2))
+}
+
+/// Whether the stream itself removes messages between others.
+pub(super) fn leaves_holes(config: &Config) -> bool {
+    removal(config) == Removal::ByConsumers || config.max_messages_per_subject > 0
 }
 
 pub(super) fn removal(config: &Config) -> Removal {

@@ -1,0 +1,182 @@
+//! Decides which cluster may publish to a stream (ADR 056).
+//!
+//! The stream's description names its owner, because a stream may be empty, and NATS has metadata only from 2.10 on.
+
+use std::{fmt, time::Duration};
+
+use async_nats::jetstream::{Context, message::StreamMessage, response::Response, stream::Info};
+use futures::FutureExt;
+use serde_json::Value;
+use tidemark_proto::ClusterIdentity;
+use tidemark_state_machine::{catalog::archive::ArchiveState, command::FEATURE_LEVEL_NONCE};
+use tokio::time::{sleep, timeout};
+
+use super::{
+    BACKOFF_MIN, Stop, entries,
+    events::EventRelay,
+    history::History,
+    message::{self, header},
+};
+
+const MARK: &str = "[Tidemark cluster ";
+
+/// A bucket that is down stops no relay.
+const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
+
+/// NATS does not respond to a request that the user may not make.
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Owner {
+    pub(super) cluster: ClusterIdentity,
+    /// The token of its timeline, or 0. The archive knows a promoted cluster only by this until that has written to it.
+    token: u64,
+}
+
+impl fmt::Display for Owner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{MARK}{} {}]", self.cluster, self.token)
+    }
+}
+
+impl Owner {
+    fn of(stream: &Info) -> Option<Self> {
+        let mark = stream.config.description.as_ref()?.split_once(MARK)?.1.split_once(']')?.0;
+        let (cluster, token) = mark.split_once(' ')?;
+        Some(Self { cluster: cluster.parse().ok()?, token: token.parse().ok()? })
+    }
+}
+
+impl EventRelay {
+    /// This cluster, unless it is superseded.
+    pub(super) async fn own(&self) -> Result<Owner, Stop> {
+        let raft = &self.shared.raft;
+        // Two restores of one backup differ only in their nonces, which they get a moment after their start.
+        while !self.api()?.reads().has_whole_identity()
+            && raft.progress().borrow().feature_level >= FEATURE_LEVEL_NONCE
+        {
+            sleep(BACKOFF_MIN).await;
+        }
+        let api = self.api()?;
+        api.reads().serving(api.deadline(None)).await?;
+        // A node that is started to salvage events serves before it has looked for a successor.
+        let ask = || timeout(ARCHIVE_PATIENCE, api.archiver().earlier_timelines()).map(drop);
+        self.shared.has_asked_archive.get_or_init(ask).await;
+        let row = api.archiver().row();
+        if row.state() == ArchiveState::Superseded {
+            return Err(Stop::Stuck(
+                "this cluster is superseded, so its streams belong to its successor: append there".to_owned(),
+            ));
+        }
+        Ok(Owner { cluster: api.reads().cluster_identity(), token: row.token })
+    }
+
+    /// Makes this cluster the owner of the stream, if it may be.
+    pub(super) async fn claim(
+        &self,
+        context: &Context,
+        stream: &Info,
+        last: Option<&StreamMessage>,
+        history: &History,
+    ) -> Result<(), Stop> {
+        let (own, marked) = (history.own, Owner::of(stream));
+        let owner = match (marked, last) {
+            (Some(marked), _) if marked == own => return Ok(()),
+            (Some(marked), _) => Some(marked.cluster),
+            (None, Some(last)) => history.publisher_of(last),
+            (None, None) if stream.state.last_sequence == 0 => Some(own.cluster),
+            (None, None) => history.author_of(
+                history.checkpoint.prepare_position.unsigned_abs().max(self.boundary.incarnation.get()),
+            ),
+        };
+        if owner.is_some_and(|owner| owner.matches(own.cluster)) {
+            // The user of an earlier release may lack the permission. The last message names the cluster, too.
+            if let Err(error) = self.mark(context, stream, own).await {
+                tracing::warn!(%error, "a relay continues without marking its stream");
+            }
+            return Ok(());
+        }
+        let name = owner.map_or("unknown".to_owned(), |owner| owner.to_string());
+        let permit = format!("{name}:{}", own.cluster);
+        if !entries(self.shared.recovery.take_over.as_deref()).any(|entry| entry == permit) {
+            let refusal = format!(
+                "the stream {} belongs to another cluster ({name}). If this one is a copy or was replaced, unset nats.url or use \
+                 another NATS account. To stop that cluster's relays and continue its streams here, restart all nodes with \
+                 nats.take_over = \"{permit}\"",
+                self.stream
+            );
+            // Only the archive itself knows: a replaced cluster still remembers having been the newest.
+            let earlier = self.api()?.archiver().earlier_timelines().await;
+            let earlier = earlier.map_err(|error| Stop::Failed(format!("{error}; meanwhile {refusal}")))?;
+            let token = marked.map(|marked| marked.token);
+            if !earlier
+                .iter()
+                .any(|timeline| timeline.cluster_identity == name || Some(timeline.token) == token)
+            {
+                return Err(Stop::Stuck(refusal));
+            }
+        }
+        self.mark(context, stream, own).await?;
+        tracing::warn!(
+            stream = self.stream,
+            from = name,
+            "a relay has taken the stream of another cluster over"
+        );
+        Ok(())
+    }
+
+    async fn mark(&self, context: &Context, stream: &Info, own: Owner) -> Result<(), Stop> {
+        let described = stream.config.description.as_deref().unwrap_or_default();
+        let description = match Owner::of(stream) {
+            Some(before) => described.replace(&before.to_string(), &own.to_string()),
+            None => format!("{own} {described}"),
+        };
+        let ask = async |verb: &str, body: Value| {
+            let subject = format!("STREAM.{verb}.{}", self.stream);
+            let why = match timeout(UPDATE_TIMEOUT, context.request(subject.clone(), &body)).await {
+                Ok(Ok(Response::<Value>::Ok(response))) => return Ok(response),
+                Ok(Ok(Response::Err { error })) => error.to_string(),
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => format!("no response; check that the NATS user may publish to $JS.API.{subject}"),
+            };
+            Err(self.failed("change the description of", why))
+        };
+        // An update replaces the whole configuration, and the client's type would drop the settings of newer servers.
+        let info = ask("INFO", serde_json::json!({})).await?;
+        let mut config = info["config"].as_object().cloned().unwrap_or_default();
+        config.insert("description".to_owned(), description.into());
+        self.check()?;
+        ask("UPDATE", config.into()).await.map(drop)
+    }
+
+    /// Ends a session that began as `own`, if the stream or the cluster has changed since.
+    pub(super) async fn check_owner(&self, stream: &Info, own: Owner) -> Result<(), Stop> {
+        let is_own = Owner::of(stream).is_none_or(|marked| marked.cluster.matches(own.cluster));
+        if is_own && self.own().await? == own {
+            Ok(())
+        } else {
+            Err(Stop::Moved("its owner has changed".to_owned()))
+        }
+    }
+}
+
+impl History {
+    /// Nothing if it is a relay of an earlier release in an unknown cluster.
+    pub(super) fn publisher_of(&self, message: &StreamMessage) -> Option<ClusterIdentity> {
+        header(message, message::CLUSTER)
+            .or_else(|| self.author_of(header(message, message::EPOCH).unwrap_or_default()))
+    }
+
+    /// The cluster that has assigned an event id. Each restore skips those of its ancestor.
+    fn author_of(&self, id: u64) -> Option<ClusterIdentity> {
+        let ancestor = self.timeline.ancestors().iter().find(|ancestor| {
+            id <= ancestor.skipped_to || ancestor.second_skip_after < id && id < ancestor.second_skip_to
+        });
+        match ancestor {
+            Some(ancestor) => {
+                Some(ClusterIdentity::new(ancestor.cluster_id[..].try_into().ok()?, ancestor.nonce))
+            }
+            None => (id <= self.head.prepare_position.unsigned_abs()).then_some(self.own.cluster),
+        }
+    }
+}
