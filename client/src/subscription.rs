@@ -17,6 +17,7 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Streaming};
 
 use crate::client::Client;
+use crate::context::order;
 use crate::error::Error;
 use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
@@ -97,6 +98,8 @@ pub struct Subscription {
     arrived: std::vec::IntoIter<v1::Event>,
     has_more: Option<bool>,
     received: Option<v1::Position>,
+    /// The last event that has arrived, or else the start.
+    last_event: v1::Position,
     /// A node has said that the subscription is there.
     /// The cluster and the epoch of the latest stream that has started.
     started: Option<(Arc<Pin>, u64)>,
@@ -136,6 +139,7 @@ impl Client {
             arrived: Vec::new().into_iter(),
             has_more: None,
             received: None,
+            last_event: v1::Position::default(),
             started: None,
             incarnation: None,
             attempts: None,
@@ -225,7 +229,9 @@ impl Subscription {
             match self.receive_with_retries().await? {
                 Item::Started(_) => {}
                 Item::Events(batch) => {
-                    (self.has_more, self.arrived) = (batch.has_more(), batch.into_events()?.into_iter())
+                    (self.has_more, self.arrived) = (batch.has_more(), batch.into_events()?.into_iter());
+                    let last = self.arrived.as_slice().last().and_then(|event| event.position);
+                    self.last_event = last.unwrap_or(self.last_event);
                 }
                 Item::CaughtUp(v1::CaughtUp { position, clock_ms }) => {
                     let position = self.reached(position);
@@ -326,6 +332,10 @@ impl Subscription {
                 Err(failure) => failure,
             };
             self.stream = None;
+            if self.has_lost_no_event(&failure) {
+                self.received = Some(self.last_event);
+                continue;
+            }
             self.client.topology().learn_from(&node, &failure);
             // The timeout counts from the first failure: a healthy subscription has no time limit.
             let mut attempts = self.attempts.take().unwrap_or_else(|| self.client.attempts(timeouts.call));
@@ -335,6 +345,14 @@ impl Subscription {
             attempts.pause_after(self.while_it_was_there(failure)).await?;
             self.attempts = Some(attempts);
         }
+    }
+
+    /// Whether a restore has lost only what heartbeats have passed.
+    fn has_lost_no_event(&self, failure: &Failure) -> bool {
+        let Failure::Refused(error) = failure else { return false };
+        let survived = error.as_history_lost().and_then(|lost| lost.last_position);
+        survived.is_some_and(|survived| order(&self.last_event) <= order(&survived))
+            && self.received.is_some_and(|received| received != self.last_event)
     }
 
     /// After a reconnect the name may stay busy until its lease expires: nodes of earlier releases do not hand it over.
@@ -386,7 +404,10 @@ impl Subscription {
             open.node_id = started.node_id;
             self.started = Some((open.node.pin().clone(), started.epoch));
             // Keep the original start, even if the stored position or the latest event changes before a reconnect.
-            self.received = self.received.or(started.after_position);
+            if self.received.is_none() {
+                self.received = started.after_position;
+                self.last_event = started.after_position.unwrap_or_default();
+            }
         }
         Ok(item)
     }

@@ -29,6 +29,7 @@ type feed struct {
 	stream *stream
 	// position is where the next stream resumes. The subscription asks for an update only when it has used up the last.
 	position  *Position
+	lastEvent Position  // The last event that has arrived, or else the start.
 	attempts  *attempts // Nil while nothing is wrong: a healthy subscription has no time limit.
 	startedAt time.Time // Of the open stream.
 	origin    origin    // Of the latest stream that has started.
@@ -81,6 +82,10 @@ func (f *feed) next(ctx context.Context) update {
 			return f.take(&response)
 		}
 		f.closeStream()
+		if f.hasLostNoEvent(err) {
+			f.position = new(f.lastEvent)
+			continue
+		}
 		if f.attempts == nil || hasWorked(f.startedAt) {
 			f.attempts = f.client.newAttempts(ctx)
 		}
@@ -94,6 +99,16 @@ func (f *feed) next(ctx context.Context) update {
 			return update{err: err}
 		}
 	}
+}
+
+// hasLostNoEvent reports whether a restore has lost only what heartbeats have passed.
+func (f *feed) hasLostNoEvent(err error) bool {
+	refusal, ok := asFailure(err)
+	if !ok || f.position == nil || *f.position == f.lastEvent {
+		return false
+	}
+	survived := refusal.err.Detail.GetHistoryLost().GetLastPosition()
+	return survived != nil && f.lastEvent.Compare(PositionFromProto(survived)) <= 0
 }
 
 func (f *feed) hasStarted() bool { return f.origin.pin.cluster != nil }
@@ -143,13 +158,15 @@ func (f *feed) take(response *v1.CatchUpSubscribeToEventsResponse) (u update) {
 		f.origin = origin{cmp.Or(f.origin.incarnation, strings.Join(headers.Get(incarnationHeader), "")), f.stream.pin}
 		f.epoch, f.startedAt = item.Started.Epoch, time.Now()
 		// The start holds, even if the stored position or the latest event changes before a break.
-		if f.position == nil {
+		if f.position == nil && item.Started.AfterPosition != nil {
 			position = item.Started.AfterPosition
+			f.lastEvent = PositionFromProto(position)
 		}
 	case *v1.CatchUpSubscribeToEventsResponse_Events:
 		u.events, u.hasMore = eventsFromProto(item.Events.Events), item.Events.HasMore
 		if count := len(u.events); count > 0 {
 			position = item.Events.Events[count-1].Position
+			f.lastEvent = PositionFromProto(position)
 		}
 	case *v1.CatchUpSubscribeToEventsResponse_CaughtUp:
 		position = item.CaughtUp.Position

@@ -38,6 +38,21 @@ func TestASubscriptionResumesAfterItsHeartbeatInTheSameBoundary(t *testing.T) {
 	testkit.Equal(t, commit.headers.Get(incarnationHeader), []string{"7"})
 }
 
+func TestASubscriptionGoesBackToItsLastEventOnlyIfThatHasSurvived(t *testing.T) {
+	t.Parallel()
+	heartbeat := &subscribed{Item: &v1.CatchUpSubscribeToEventsResponse_Heartbeat{Heartbeat: &v1.Heartbeat{Position: at(9)}}}
+	lost := refusal(v1.Reason_HISTORY_LOST)
+	lost.Detail = &v1.Error_HistoryLost{HistoryLost: &v1.HistoryLost{LastPosition: at(5)}}
+	for after, stream := range map[int64][]any{
+		1: {started(1), heartbeat}, 5: {started(1), batch(5), heartbeat}, 9: {started(1), batch(6), heartbeat},
+	} {
+		node := newMockNode(t, script{subscribe: {stream, lost}})
+		_, err := testkit.Collect(node.client(t, Options{}).Subscribe("b", SubscribeOptions{}).Events(t.Context()))
+		testkit.Equal(t, ReasonOf(err), v1.Reason_HISTORY_LOST)
+		testkit.Equal(t, node.last(subscribe).message.(*v1.CatchUpSubscribeToEventsRequest).AfterPosition.PreparePosition, after)
+	}
+}
+
 func TestASubscriptionContinuesAfterAnError(t *testing.T) {
 	t.Parallel()
 	node := newMockNode(t, script{subscribe: {

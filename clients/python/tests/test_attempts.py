@@ -192,6 +192,20 @@ async def test_a_subscription_resumes_after_its_heartbeat_in_the_same_boundary(m
     assert (headers["tidemark-incarnation"], headers["tidemark-previous-epoch"]) == ("7", "9")
 
 
+@pytest.mark.parametrize(("seen", "asked"), [((), [9, 1]), ((5,), [9, 5]), ((6,), [9])])
+async def test_a_subscription_goes_back_to_its_last_event_only_if_that_has_survived(mock, seen, asked):
+    message = v1.CatchUpSubscribeToEventsResponse
+    started, heartbeat = message(started={"after_position": at(1)}), message(heartbeat={"position": at(9)})
+    mock.script["CatchUpSubscribeToEvents"] += [
+        [started, message(events={"events": events(*seen)}), heartbeat],
+        v1.Error(reason=v1.HISTORY_LOST, message="lost", history_lost={"last_position": at(5)}),
+    ]
+    async with mock.client() as client, client.subscribe("b") as subscription:
+        with pytest.raises(tm.ApiError, match="lost"):
+            _ = [event async for event in subscription]
+    assert [one.after_position.prepare_position for one in mock.requests["CatchUpSubscribeToEvents"][1:]] == asked
+
+
 async def test_streams_that_have_worked_renew_their_credentials_again_although_they_were_idle(mock, tmp_path):
     (file := tmp_path / "token").write_text("token")
     for method, started in [

@@ -7,7 +7,7 @@ import { Failure, failureOf } from "./failure.js";
 import { type Consistency, consistencyMessage, Feed } from "./feed.js";
 import type { Pin } from "./identity.js";
 import type { CallOptions, Cancellable } from "./options.js";
-import { type Position, positionMessage, positionOf } from "./position.js";
+import { type Position, positionMessage, positionOf, START } from "./position.js";
 import { Criterion, optionalQueryMessage, Query, type QueryLike } from "./query.js";
 import { checkNames } from "./slips.js";
 import type { Node } from "./transport/node.js";
@@ -61,6 +61,8 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
   /** @internal */
   readonly request: v1.CatchUpSubscribeToEventsRequest;
   private taken: Position | undefined;
+  /** The last event that has arrived, or else the start. */
+  private lastEvent = START;
   private hasMore: boolean | undefined;
   /** Of the latest stream that has started. */
   private started: { pin: Pin; epoch: string } | undefined;
@@ -173,12 +175,22 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
         if (hasWorked(this.startedAt)) attempts = undefined;
         this.startedAt = undefined;
         const failure = failureOf(thrown);
+        if (this.hasLostNoEvent(failure)) {
+          this.taken = this.lastEvent;
+          continue;
+        }
         // After a break, the name is free when the lease of the former node has ended.
         const isOurs = this.started && ["SUBSCRIBER_BUSY", "LEASE_LOST"].includes(failure.error.reason);
         attempts ??= this.newAttempts();
         await attempts.failed(node, isOurs ? new Failure("lost", failure.error) : failure);
       }
     }
+  }
+
+  /** Whether a restore has lost only what heartbeats have passed. */
+  private hasLostNoEvent({ error: { detail } }: Failure): boolean {
+    if (detail.case !== "historyLost" || !this.taken || this.taken.equals(this.lastEvent)) return false;
+    return this.lastEvent.compare(positionOf(detail.value.lastPosition)) <= 0;
   }
 
   private async open(node: Node, attempts = this.newAttempts()): Promise<v1.CatchUpSubscribeToEventsResponse> {
@@ -204,10 +216,12 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
       this.started = { pin: this.cluster.connector.identity.pin, epoch: String(item.value.epoch) };
       this.startedAt = now();
       // The start holds, even if the stored position or the latest event changes before a break.
-      this.taken ??= item.value.afterPosition && positionOf(item.value.afterPosition);
+      if (!this.taken && item.value.afterPosition) this.taken = this.lastEvent = positionOf(item.value.afterPosition);
     } else if (item.case === "events") {
       this.hasMore = item.value.hasMore;
-      this.feed.put(item.value.events.map(eventOf));
+      const events = item.value.events.map(eventOf);
+      this.lastEvent = events.at(-1)?.position ?? this.lastEvent;
+      this.feed.put(events);
     } else if (item.case === "caughtUp") {
       this.feed.put([new CaughtUp(positionOf(item.value.position))]);
     } else if (item.case === "heartbeat" && item.value.position) {

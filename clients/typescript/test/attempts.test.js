@@ -205,6 +205,20 @@ test("a subscription resumes after its heartbeat, in the same boundary", async (
   await until(() => node.ended.includes("CatchUpSubscribeToEvents"));
 });
 
+test("a subscription goes back to its last event only if that has survived", async (t) => {
+  const item = (kind, value) => ({ item: { case: kind, value } });
+  const [started, heartbeat] = [item("started", { afterPosition: at(1) }), item("heartbeat", { position: at(9) })];
+  const lost = refusal("HISTORY_LOST", { detail: { case: "historyLost", value: { lastPosition: at(5) } } });
+  for (const [after, ...seen] of [[1], [5, 5], [9, 6]]) {
+    const stream = [started, item("events", { events: events(...seen) }), heartbeat];
+    const node = await mockNode(t, { CatchUpSubscribeToEvents: [stream, lost] });
+    const subscription = node.client().subscribe("b");
+    for (const _ of seen) await subscription.receive();
+    await assert.rejects(subscription.receive(), { reason: "HISTORY_LOST" });
+    assert.deepEqual(node.requests.CatchUpSubscribeToEvents.at(-1).afterPosition, at(after));
+  }
+});
+
 test("the latest matches are joined from pages of one view", async (t) => {
   const page = (number, context, nextIndex) => ({
     results: events(number).map((event) => ({ event })),

@@ -13,7 +13,7 @@ from tidemark_client._failure import Failure, Outcome
 from tidemark_client._feed import Feed
 from tidemark_client._identity import Pin
 from tidemark_client._node import Node
-from tidemark_client._position import Position, position_message, position_of
+from tidemark_client._position import START, Position, position_message, position_of
 
 _SUBSCRIBE = "/tidemark.v1.Subscriptions/CatchUpSubscribeToEvents"
 INCARNATION = "tidemark-incarnation"
@@ -52,6 +52,8 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
         request.heartbeat_ms = _HEARTBEAT_MS
         self._request = request
         self._position: Position | None = None
+        # The last event that has arrived, or else the start.
+        self._last_event = START
         self._started_in: Pin | None = None
         self._epoch = 0
         self._has_more: bool | None = None
@@ -107,6 +109,9 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
                 message = await self._receive(node, attempts)
             except Failure as failure:
                 self._close_stream()
+                if self._has_lost_no_event(failure):
+                    self._position = self._last_event
+                    continue
                 # After a break, the name is free when the lease of the former node has ended.
                 is_ours = self._started_in and failure.error.reason in ("SUBSCRIBER_BUSY", "LEASE_LOST")
                 if attempts is None or has_worked(started_at):
@@ -120,6 +125,14 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
                     started_at, self._started_in = monotonic(), node.pin
                 else:
                     attempts = None
+
+    def _has_lost_no_event(self, failure: Failure) -> bool:
+        """Whether a restore has lost only what heartbeats have passed."""
+        return (
+            isinstance(lost := failure.error.detail, v1.HistoryLost)
+            and self._last_event <= position_of(lost.last_position)
+            and self._position not in (None, self._last_event)
+        )
 
     async def _receive(self, node: Node, attempts: Attempts | None) -> v1.CatchUpSubscribeToEventsResponse:
         if self._open is not None:
@@ -144,10 +157,12 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
                 self._epoch = message.started.epoch
                 # The start holds, even if the stored position or the latest event changes before a break.
                 if self._position is None and message.started.HasField("after_position"):
-                    self._position = position_of(message.started.after_position)
+                    self._position = self._last_event = position_of(message.started.after_position)
             case "events":
                 self._has_more = message.events.has_more if message.events.HasField("has_more") else None
                 self._arrived.extend([event_of(event) for event in message.events.events])
+                if message.events.events:
+                    self._last_event = self._arrived[-1].position
             case "caught_up":
                 self._arrived.append(CaughtUp(position_of(message.caught_up.position)))
             case "heartbeat" if message.heartbeat.HasField("position"):

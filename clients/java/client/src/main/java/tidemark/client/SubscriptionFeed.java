@@ -34,6 +34,9 @@ final class SubscriptionFeed
   private final CatchUpSubscribeToEventsRequest request;
   private Position position;
 
+  /** The last event that has arrived, or else the start. */
+  private Position lastEvent = Position.START;
+
   /** Of the latest call that has started; null before the first. */
   private Identity.Pin pin;
 
@@ -95,8 +98,20 @@ final class SubscriptionFeed
 
   @Override
   Failure broke(Failure failure) {
+    if (hasLostNoEvent(failure.error)) {
+      position = lastEvent;
+      return failure.asLost();
+    }
     // After a break, the name is free when the lease of the former node has expired.
     return pin != null && isAboutName(failure.reason()) ? failure.asLost() : failure;
+  }
+
+  /** Whether a restore has lost only what heartbeats have passed. */
+  private boolean hasLostNoEvent(tidemark.v1.Error error) {
+    return error.hasHistoryLost()
+        && position != null
+        && !position.equals(lastEvent)
+        && lastEvent.compareTo(Position.of(error.getHistoryLost().getLastPosition())) <= 0;
   }
 
   static boolean isAboutName(Reason reason) {
@@ -117,6 +132,7 @@ final class SubscriptionFeed
       // The start holds, even if the stored position or the latest event changes before a break.
       if (position == null && response.getStarted().hasAfterPosition()) {
         position = Position.of(response.getStarted().getAfterPosition());
+        lastEvent = position;
       }
     } else {
       madeProgress();
@@ -130,6 +146,7 @@ final class SubscriptionFeed
     }
     if (!items.isEmpty()) {
       position = items.get(items.size() - 1).position();
+      lastEvent = response.hasEvents() ? position : lastEvent;
     }
     return new Batch(items, position, incarnation + "@" + (pin == null ? "" : pin.text), response);
   }

@@ -85,6 +85,28 @@ class StreamFailuresTest extends Support {
   }
 
   @Test
+  void aSubscriptionGoesBackToItsLastEventOnlyIfThatHasSurvived() {
+    var started = CatchUpSubscribeToEventsResponse.newBuilder();
+    started.getStartedBuilder().setAfterPosition(at(1));
+    var heartbeat = CatchUpSubscribeToEventsResponse.newBuilder();
+    heartbeat.getHeartbeatBuilder().setPosition(at(9));
+    var lost = tidemark.v1.Error.newBuilder().setReason(Reason.HISTORY_LOST);
+    lost.getHistoryLostBuilder().setLastPosition(at(5));
+    for (int seen : List.of(5, 6)) {
+      var events = CatchUpSubscribeToEventsResponse.newBuilder();
+      events.getEventsBuilder().addEventsBuilder().setPosition(at(seen));
+      var stream = List.of(started.build(), events.build(), heartbeat.build(), LOST);
+      MockNode restored = closing(new MockNode());
+      restored.on(SUBSCRIBE, stream, lost.build());
+      Subscription subscription = client(restored.options()).subscribe("b", options -> {});
+      subscription.receive();
+      assertRefused(Reason.HISTORY_LOST, subscription::receive);
+      var requests = restored.requests(SUBSCRIBE, CatchUpSubscribeToEventsRequest.class);
+      assertEquals(at(seen == 5 ? 5 : 9), requests.get(requests.size() - 1).getAfterPosition());
+    }
+  }
+
+  @Test
   void theLatestMatchesAreJoinedFromPagesOfOneView() {
     node.on(
         "GetLatestByCriteria",
