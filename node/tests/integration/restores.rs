@@ -1,7 +1,7 @@
 //! After a restore, a save that depended on a lost event once committed, and a subscriber continued without an error.
 
 use serde_json::{Value, json};
-use tidemark_client::{Client, Error, EventToSave, SaveRequest};
+use tidemark_client::{Client, Error, EventToSave, Received, SaveRequest, event_type};
 use tidemark_node::node::{force_new, restore};
 use tidemark_proto::{query_text::parse_position, v1};
 use tidemark_raft::backup::Reader;
@@ -242,6 +242,59 @@ async fn a_forced_cluster_refuses_what_only_the_others_had() {
     let new = Site::of(old.cluster, &shell).await;
     assert!(new.lost(&lost).await.is_some() && new.lost(&opened).await.is_none());
     assert_eq!(new.info().await.ancestors[0].cluster_identity, identity);
+}
+
+/// A heartbeat had moved the first subscriber past a lost event that it never got, and it was refused for that.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_subscriber_is_refused_only_if_it_has_got_a_lost_event() {
+    let shell = Shell::new();
+    let mut site = Site::new(&shell).await;
+    site.save("Opened").await;
+    site.ok("backup --to backup").await;
+    site.save("Deposited").await;
+    site.save("Charged").await;
+    let mut subscriptions = ["Opened", "Deposited"].map(|name| {
+        site.client.subscribe(v1::CatchUpSubscribeToEventsRequest {
+            boundary: "bank".into(),
+            query: Some(event_type(name).into()),
+            ..Default::default()
+        })
+    });
+    for subscription in &mut subscriptions {
+        while !matches!(subscription.next().await.unwrap(), Received::CaughtUp { .. }) {}
+    }
+    site.cluster.stop_node(0).await;
+    let (config, file) = (site.cluster.config(0), std::fs::read(shell.dir.path().join("backup")).unwrap());
+    config.data_dir.set_extension("restored");
+    restore(Reader::open(&file[..]).unwrap(), config, |_| {}).unwrap();
+    site.cluster.start_node(0).await;
+    let site = Site::of(site.cluster, &shell).await;
+    let next = parse_position(&site.save("Opened").await);
+
+    let [unaffected, affected] = &mut subscriptions;
+    assert!(matches!(unaffected.next().await.unwrap(), Received::Event(event) if event.position == next));
+    assert!(matches!(affected.next().await, Err(Error::Api(error)) if error.as_history_lost().is_some()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasures_that_were_replayed_on_a_backup_are_listed_alike_whenever_that_was() {
+    let shell = Shell::new();
+    let old = Site::new(&shell).await;
+    old.ok("put bank Opened account=a-1 name=Ada && tidemark backup --to backup").await;
+    old.ok("boundary create later && tidemark put later Opened account=a-1 name=Ada").await;
+    for name in ["bank", "later"] {
+        old.ok(&format!("erase {name} account=a-1 --fields name --reference T7 --record record --yes")).await;
+    }
+    for (from, to) in [("backup", "clean"), ("backup", "other"), ("other", "twice")] {
+        shell.ok(&format!("tidemark erase --replay record --backup {from} --to {to}")).await;
+    }
+    shell.ok("cmp clean other && cmp clean twice").await;
+    let new = Site::restored(&shell, "clean", 1).await;
+    for (name, events) in [("bank", 1), ("later", 0)] {
+        let [listed] = &new.client.list_erasures(name).await.unwrap()[..] else { panic!("one erasure") };
+        let original = old.client.list_erasures(name).await.unwrap().remove(0);
+        assert_eq!(*listed, v1::Erasure { events, finished_at: original.until, ..original });
+    }
 }
 
 #[cfg(feature = "orisun")]

@@ -125,9 +125,16 @@ pub(super) fn erase(
     )?;
     let schemas = schemas::read(db, BoundaryHash::of(&request.boundary))?;
     let planner = renames::erasure_planner(valid, &schemas, request)?;
-    Ok(erasure::erase_offline_with(db, &request.boundary, planner)?.map(|report| {
+    let report = erasure::erase_offline_with(db, &request.boundary, planner)?;
+    let mut row = convert::to_row(request, report.as_ref().map(|report| report.counts).unwrap_or_default());
+    if report.as_ref().is_some_and(|report| report.would_store.contains("reference")) {
+        row.reference.clear();
+    }
+    // Also without its boundary: the state has none of its values.
+    erasure::record_offline(db, row.clone())?;
+    Ok(report.map(|report| {
         convert::to_response(
-            convert::to_message(convert::to_row(request, report.counts), Some(ErasureState::Finished)),
+            convert::to_message(row, Some(ErasureState::Finished)),
             &report,
             renames::warnings(&report, &schemas),
         )

@@ -22,7 +22,7 @@ pub(crate) use catalog::is_about_erasure;
 pub use catalog::{ErasureEvent, ErasureRow, ErasureState, find, lease_name, state_of, visit_newest};
 pub use id::{Reach, new_id, time_of};
 pub use kept::KEPT_CONDITION;
-pub use offline::{erase_offline, erase_offline_with};
+pub use offline::{erase_offline, erase_offline_with, record_offline};
 pub use plan::{MATCHES_MAX, Plan, PlanError, Planner, Request};
 pub use report::{Counts, RemovedName, Report};
 pub use scope::{FindMissed, OtherNames};
