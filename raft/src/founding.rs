@@ -56,6 +56,13 @@ impl<'d> Newcomer<'d> {
         differ(&self.origin, &response.origin)
     }
 
+    /// Whether the response comes from a member of its cluster that does not expect it as a founder.
+    pub fn may_join(&self, response: &ProbeResponse) -> bool {
+        !self.is_foreign(response)
+            && response.ticket.is_empty()
+            && !response.founders.contains(&self.response().ticket)
+    }
+
     /// Also its store id if it joins.
     pub fn ticket(&self) -> StoreId {
         self.ticket

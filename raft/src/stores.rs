@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 use tidemark_state_machine::seeded;
 use tokio::sync::watch;
 
-use crate::types::{Membership, NodeId};
+use crate::types::{Member, Membership, NodeId};
 
 /// The random identity of a data directory.
 pub type StoreId = [u8; 16];
@@ -20,7 +20,7 @@ pub type StoreId = [u8; 16];
 pub struct Stores {
     own_id: NodeId,
     own: StoreId,
-    known: Arc<RwLock<BTreeMap<NodeId, Option<StoreId>>>>,
+    known: Arc<RwLock<BTreeMap<NodeId, Member>>>,
     disowned: watch::Sender<Option<String>>,
 }
 
@@ -39,15 +39,18 @@ impl Stores {
 
     /// Takes over what the newest membership says.
     pub(crate) fn learn(&self, membership: &Membership) {
-        let known = membership
-            .nodes()
-            .map(|(node_id, member)| (*node_id, StoreId::try_from(member.store_id.as_ref()).ok()));
+        let known = membership.nodes().map(|(node_id, member)| (*node_id, member.clone()));
         *self.known.write() = known.collect();
     }
 
     /// The store of a member, if it is known.
     pub(crate) fn of(&self, node_id: NodeId) -> Option<StoreId> {
-        self.known.read().get(&node_id).copied().flatten()
+        self.known.read().get(&node_id)?.store_id.as_ref().try_into().ok()
+    }
+
+    /// This member as the newest membership has it.
+    pub(crate) fn own_member(&self) -> Option<Member> {
+        self.known.read().get(&self.own_id).cloned()
     }
 
     /// Whether the newest membership has this node.
@@ -105,7 +108,6 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
-    use crate::types::Member;
 
     fn stores() -> Stores {
         let member =

@@ -3,7 +3,7 @@
 use tidemark_client::{EventToSave, SaveRequest};
 use tidemark_node::{config::Address, node::Node};
 
-use crate::support::{Cluster, boundary, create, everything, own_host, wait_until};
+use crate::support::{Cluster, PATIENCE, boundary, create, everything, own_host, wait_until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_members_move_and_then_one_and_the_cluster_remembers_it() {
@@ -40,6 +40,28 @@ async fn all_members_move_and_then_one_and_the_cluster_remembers_it() {
         .await;
         assert_eq!(client.get_events(everything("orders")).await.unwrap().events.len(), earlier + 1);
     }
+}
+
+/// The empty node once asked only the first addresses of the founders, for ever.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_lost_its_volume_rejoins_members_that_have_moved() {
+    let (mut cluster, host) = (Cluster::start(3, |config| config.cluster.rejoin = true).await, own_host());
+    for index in 0..3 {
+        cluster.stop_node(index).await;
+        cluster.config(index).cluster.moved_members =
+            (1..=3).map(|id| (u64::from(id), Address::new(&host, 7_500 + id))).collect();
+    }
+    std::fs::remove_dir_all(cluster.data_dir(2)).unwrap();
+    cluster.config(2).cluster.moved_members.retain(|id, _| *id == 3);
+    for index in 0..3 {
+        tokio::time::timeout(PATIENCE, cluster.start_node(index)).await.expect("it finds its cluster");
+    }
+    let client = cluster.client(0).await;
+    wait_until("it has its vote again", async || {
+        let members = client.cluster_info().await.unwrap().members;
+        members.iter().filter(|member| member.voter).map(|voter| voter.node_id).eq([1, 2, 4])
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

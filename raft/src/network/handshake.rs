@@ -20,6 +20,9 @@ const TO: &str = "tidemark-to";
 const FROM_STORE: &str = "tidemark-from-store";
 const TO_STORE: &str = "tidemark-to-store";
 
+/// The header with the caller's peer address. It leads a node that has lost its directory to members that have moved.
+pub const FROM_ADDRESS: &str = "tidemark-from-address";
+
 /// Who this member is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerIdentity {
@@ -69,6 +72,9 @@ impl Interceptor for CallMetadata {
         metadata.insert(TO, self.to.clone());
         if let Some(stores) = self.stores.get() {
             metadata.insert(FROM_STORE, ascii(hex::encode(stores.own())));
+            if let Some(address) = stores.own_member().and_then(|own| own.address.try_into().ok()) {
+                metadata.insert(FROM_ADDRESS, address);
+            }
             if let Some(store) = stores.of(self.target) {
                 metadata.insert(TO_STORE, ascii(hex::encode(store)));
             }

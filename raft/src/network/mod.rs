@@ -16,6 +16,7 @@ mod stall;
 pub mod tls;
 
 pub(crate) use client::Network;
+pub use handshake::FROM_ADDRESS;
 
 #[doc(hidden)]
 pub use crate::{

@@ -25,6 +25,7 @@ use super::{
     founders::Founders,
     join,
     listeners::serve_members,
+    moved_members::LatestCaller,
     removal,
 };
 use crate::{
@@ -57,12 +58,14 @@ pub(super) async fn joined(
     let mut listener = bind(address, Descriptors::of(config).peers).await?;
     expose(&mut listener, address, &join::contacts(config)).await?;
     let newcomer = Newcomer::open(&RealVfs, &SystemRandom, data_dir)?.of_origin(origin);
+    let caller = LatestCaller::default();
     let server = Server::builder()
+        .add_service(caller.clone())
         .add_service(AdmissionServer::new(Admissions::for_peers(Weak::new(), newcomer.response())));
     let never = CancellationToken::new();
     // Dropping the server closes its listener, and shuts its connections down.
     let joined = tokio::select! {
-        entered = enter(config, certificates, &newcomer, origin) => entered?,
+        entered = enter(config, certificates, &newcomer, &caller, origin) => entered?,
         served = serve_members(server, certificates.cloned(), listener, &never) => {
             let source = served.map_or_else(io::Error::other, |()| io::Error::other("the listener ended"));
             return Err(StartError::Listen { address: address.clone(), source });
@@ -79,6 +82,7 @@ async fn enter(
     config: &Config,
     certificates: Option<&Certificates>,
     newcomer: &Newcomer<'_>,
+    caller: &LatestCaller,
     origin: [u8; 16],
 ) -> Result<Option<Identity>, StartError> {
     let (founders, is_founder) =
@@ -124,6 +128,15 @@ async fn enter(
                 }
             }
             Step::Wait(_) => {}
+        }
+        // The founders may have moved or been replaced. A caller never counts for founding, so ADR 040 holds.
+        if let Some(address) = caller.take()
+            && let Ok(member) = probe(&address, certificates, nobody, config.feature_level()).await
+            && newcomer.may_join(&member)
+            && let Some(joined) =
+                join::attempt(request.clone(), &address, certificates, newcomer.ticket()).await?
+        {
+            return Ok(Some(joined));
         }
         sleep(join::ASK_AGAIN).await;
     }
