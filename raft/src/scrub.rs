@@ -12,6 +12,7 @@ use tidemark_state_machine::{
 };
 use tidemark_storage::{Batch, Durability, metadata, tables};
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     Handle,
@@ -61,6 +62,13 @@ pub enum ScrubError {
 
 type Result<T> = std::result::Result<T, ScrubError>;
 
+/// A scrub that has replaced the database, but not yet the log.
+pub struct CopiedScrub {
+    id: u64,
+    segment: u64,
+    is_overtaken: CancellationToken,
+}
+
 impl Handle {
     /// Checks that a scrub can begin now.
     ///
@@ -85,6 +93,15 @@ impl Handle {
     ///
     /// [`ScrubError`]. Nothing is lost, and the scrub can be repeated.
     pub async fn scrub(&self, report: &(dyn Fn(&str) + Sync)) -> Result<()> {
+        self.finish_scrub(self.begin_scrub(report).await?, report).await
+    }
+
+    /// The first half of [`scrub`](Self::scrub).
+    ///
+    /// # Errors
+    ///
+    /// [`ScrubError`].
+    pub async fn begin_scrub(&self, report: &(dyn Fn(&str) + Sync)) -> Result<CopiedScrub> {
         let (turn, is_overtaken) = self.inner.receiver.lend_turn().ok_or(ScrubError::Interrupted)?;
         let replaced =
             self.replace_database(report, &|| is_overtaken.is_cancelled() || self.space().is_low()).await;
@@ -92,8 +109,21 @@ impl Handle {
             self.on_disk(|replica| Ok(replica.databases.destroy_fresh()?)).await?;
         }
         drop(turn);
-        let (id, segment) = replaced?;
+        replaced.map(|(id, segment)| CopiedScrub { id, segment, is_overtaken })
+    }
 
+    /// The last entry that [`finish_scrub`](Self::finish_scrub) would purge.
+    pub fn old_log_end(&self, copied: &CopiedScrub) -> Option<u64> {
+        self.log().purge_before(copied.segment)
+    }
+
+    /// The second half of [`scrub`](Self::scrub).
+    ///
+    /// # Errors
+    ///
+    /// [`ScrubError`].
+    pub async fn finish_scrub(&self, copied: CopiedScrub, report: &(dyn Fn(&str) + Sync)) -> Result<()> {
+        let CopiedScrub { id, segment, is_overtaken } = copied;
         while let Some(upto) = self.log().purge_before(segment).filter(|_| !seeded!(ScrubKeepsSegment)) {
             let is_archived = self.inner.replica.archived_index().is_none_or(|archived| upto <= archived);
             report(if is_archived {

@@ -40,6 +40,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Begins the activity of a member that has had its turn, and waits for another one. The leader relies on it.
+const KEEPS_LOG: &str = "keeps its old log";
+
 /// The other members that respond, with their ids.
 pub(crate) async fn describe_others(
     raft: &Handle,
@@ -210,8 +213,11 @@ impl Scrubber {
         self.raft.check_scrub().await?;
         self.report("waits for its turn");
         // The leader goes last, so that leadership moves only once.
-        let others = if self.leads() { self.scrubbed_by_others().await } else { Vec::new() };
-        if others.iter().any(|(_, scrubbed)| *scrubbed < scrubs.wanted) {
+        let others = if self.leads() { describe_others(&self.raft, |_| true).await } else { Vec::new() };
+        if others
+            .iter()
+            .any(|(_, other)| other.scrubbed < scrubs.wanted && !other.scrub_activity.starts_with(KEEPS_LOG))
+        {
             return Ok(());
         }
         let Ok(held) = leases.acquire(LeaseName::duty("scrub")).await else { return Ok(()) };
@@ -222,9 +228,32 @@ impl Scrubber {
         {
             tracing::warn!(%error, "could not hand leadership over before a scrub");
         }
-        let scrubbed = self.raft.scrub(&|step| self.report(step)).await;
+        let copied = self.raft.begin_scrub(&|step| self.report(step)).await;
         leases.release(&held).await;
-        scrubbed.map(|()| self.report("has finished its last scrub"))
+        let copied = copied?;
+        while let Some(upto) = self.raft.old_log_end(&copied)
+            && let Some(node_id) = self.member_without(upto).await
+        {
+            // A member that stays away must not keep later erasures in this database.
+            if self.scrubs().wanted > scrubs.wanted {
+                return Ok(());
+            }
+            self.report(&format!("{KEEPS_LOG} until node {node_id} has it, or is removed"));
+            sleep(POLL_INTERVAL).await;
+        }
+        self.raft.finish_scrub(copied, &|step| self.report(step)).await?;
+        self.report("has finished its last scrub");
+        Ok(())
+    }
+
+    /// A member that may need a snapshot after a purge `upto` this entry.
+    async fn member_without(&self, upto: u64) -> Option<u64> {
+        let others = describe_others(&self.raft, |_| true).await;
+        let has_it = |node_id| {
+            node_id == self.raft.identity().node_id
+                || others.iter().any(|(id, other)| *id == node_id && other.committed_index >= upto)
+        };
+        self.raft.status().members.iter().map(|member| member.node_id).find(|node_id| !has_it(*node_id))
     }
 
     fn report(&self, activity: &str) {

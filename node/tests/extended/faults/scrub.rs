@@ -188,30 +188,33 @@ async fn removed_data_leaves_all_files_although_one_member_is_down_and_others_ar
             .await;
     }
 
+    let mut latest = 0;
     for (number, step) in (0..).zip(STEPS) {
+        if step == "purges its old log" {
+            until("the others keep their logs for the member that is down", async || {
+                let info = all.cluster_info().await.unwrap();
+                assert_eq!(info.scrub_finished, 0);
+                info.members[..2].iter().all(|member| member.scrub_activity.contains("until node 3 has it"))
+            })
+            .await;
+            assert!(run(&cluster, "erasure list").await.contains("node 3 does not respond"));
+            cluster.start(3).unwrap();
+        }
         let victim = number % 2 + 1;
         let log = cluster.log_path(victim);
         let reached = || std::fs::read_to_string(&log).unwrap().matches(step).count();
         let before = reached();
-        all.scrub().await.unwrap();
+        latest = all.scrub().await.unwrap();
         until(step, async || reached() > before).await;
         cluster.kill(victim).await.unwrap();
         cluster.start(victim).unwrap();
         all.save(order(number)).await.unwrap();
     }
-    until("the scrub waits only for the member that is down", async || {
-        let info = all.cluster_info().await.unwrap();
-        assert_eq!(info.scrub_finished, 0);
-        tidemark_proto::text::scrub::progress(&info)
-            .is_some_and(|text| text.ends_with("in progress; node 3 does not respond"))
-    })
-    .await;
-    assert!(run(&cluster, "erasure list").await.contains("node 3 does not respond"));
-    cluster.start(3).unwrap();
     until("the scrub is finished", async || {
-        all.cluster_info().await.is_ok_and(|info| info.scrub_finished > 0)
+        all.cluster_info().await.is_ok_and(|info| info.scrub_finished >= latest)
     })
     .await;
+    assert!(!std::fs::read_to_string(cluster.log_path(3)).unwrap().contains("installed a snapshot"));
 
     for id in 1..=3 {
         assert_eq!(found(&cluster.data_dir(id), &markers)[0], BTreeSet::new(), "node {id}");
