@@ -73,7 +73,7 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
         let log = &self.replica.log;
         let stats = log.stats();
         let is_long = stats.bytes_on_disk > self.retention.snapshot_log_bytes;
-        let usual = is_long.then(|| log.purge_candidate(self.retention.keep_log_bytes)).flatten();
+        let usual = if is_long { log.purge_candidate(self.keep_bytes().await) } else { None };
         // The log keeps no more than the disk has room, and at least its newest segment.
         let keep_bytes = self.space.room_bytes().max(1);
         let is_too_long =
@@ -88,6 +88,16 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
             answering.keys().filter_map(|node_id| *matched.get(node_id)?).map(|log_id| log_id.index);
         let wanted = log.purge_candidate(keep_bytes)?;
         usual.max(reached.chain([wanted]).min()).filter(|upto| Some(*upto) > stats.purged_index)
+    }
+
+    async fn keep_bytes(&self) -> u64 {
+        if self.retention.keep_log_bytes > 0 {
+            return self.retention.keep_log_bytes;
+        }
+        let db = self.replica.databases.current();
+        default_keep_bytes(
+            self.replica.environment.blocking(move || db.disk_bytes()).await.unwrap_or(u64::MAX),
+        )
     }
 
     /// Whether the log has to stay as it is, for a member that would need another snapshot otherwise.
@@ -118,6 +128,11 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
     }
 }
 
+/// The cost of a snapshot grows with the database. The upper bound is for the start, which checks the whole log.
+fn default_keep_bytes(database_bytes: u64) -> u64 {
+    (database_bytes / 10).clamp(128 << 20, 4 << 30)
+}
+
 /// openraft purges only after a snapshot; building one here means flushing. An error means that consensus has ended.
 pub(super) async fn purge<RT: AsyncRuntime>(raft: &Raft<RT>, upto: u64) {
     if raft.trigger().snapshot().await.is_ok() && wait_for_snapshot(raft, upto).await.is_some() {
@@ -135,4 +150,12 @@ async fn wait_for_snapshot<RT: AsyncRuntime>(raft: &Raft<RT>, upto: u64) -> Opti
         "a snapshot that covers the entries to purge",
     );
     built.await.ok().map(|_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_log_grows_with_the_database_within_bounds() {
+        assert_eq!([0, 10 << 30, 1 << 40].map(super::default_keep_bytes), [128 << 20, 1 << 30, 4 << 30]);
+    }
 }

@@ -89,11 +89,12 @@ pub(super) fn read(
     let next_sequence = segments.last().map_or(FIRST_SEQUENCE, |last| last.header.sequence + 1);
 
     let mut replay = Replay::begin(segments.first().map(|oldest| &oldest.header));
-    let mut active = None;
+    let (mut active, mut spare) = (None, None);
     let mut torn_bytes = 0;
     for (position, opened) in segments.iter().enumerate() {
         let file = vfs.open(&opened.path, access).map_err(Error::io(Action::Open, &opened.path))?;
-        let buffer = vfs::read_whole(&*file).map_err(Error::io(Action::Read, &opened.path))?;
+        let buffer =
+            vfs::read_whole_into(&*file, spare.take()).map_err(Error::io(Action::Read, &opened.path))?;
         let mut scan = Scan::begin(opened, &mut replay, buffer.len() as u64)?;
         scan.run(opened, &buffer, &mut replay, visitor)?;
         match segments.get(position + 1) {
@@ -103,6 +104,7 @@ pub(super) fn read(
                 active = Some(scan.into_active(opened, file));
             }
         }
+        spare = Some(buffer);
     }
     let first_path = segments.first().map(|oldest| oldest.path.clone()).unwrap_or_default();
     let Replay { index, terms, carried, origin, next, .. } = replay.finish(first_path)?;

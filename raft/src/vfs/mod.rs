@@ -181,9 +181,17 @@ impl Deref for Content {
 /// # Errors
 /// What the file system reports, and `OutOfMemory`.
 pub fn read_whole(file: &dyn VfsFile) -> io::Result<Content> {
+    read_whole_into(file, None)
+}
+
+/// As [`read_whole`], into the memory of `spare` if the file fits. Fresh pages cost more than reading a cached file.
+pub(crate) fn read_whole_into(file: &dyn VfsFile, spare: Option<Content>) -> io::Result<Content> {
     let length = usize::try_from(file.length()?).map_err(|_| io::ErrorKind::FileTooLarge)?;
-    // The system maps nothing that is empty.
-    let mut memory = MmapMut::map_anon(length.max(1))?;
+    let mut memory = match spare.filter(|spare| spare.memory.len() >= length) {
+        Some(spare) => spare.memory,
+        // The system maps nothing that is empty.
+        None => MmapMut::map_anon(length.max(1))?,
+    };
     let length = file.read_at(0, &mut memory[..length])?;
     Ok(Content { memory, length })
 }
