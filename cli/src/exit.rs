@@ -256,6 +256,9 @@ impl CliError {
                     "nothing was written: decide again after tidemark read {boundary} QUERY --context"
                 )
             }
+            (error, Some(boundary)) if error.unfinished_index().is_some() => {
+                format!("tidemark index list {boundary} shows the progress")
+            }
             (ApiError::ScanBudgetExceeded { fields, .. }, Some(boundary)) if !fields.is_empty() => {
                 create_command(boundary, fields)
             }

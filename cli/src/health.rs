@@ -59,7 +59,7 @@ pub async fn run(args: HealthArgs, output: Output) -> Result<(), CliError> {
     let problem = match asked {
         Ok(Ok(ServingStatus::Serving)) => None,
         Ok(Ok(_)) => Some(format!(
-            "the node at {address} is recovering, drained or stopping, or its disk is unhealthy: see its log"
+            "the node at {address} is recovering, building its indexes, drained or stopping, or its disk is unhealthy: see its log"
         )),
         Ok(Err(error)) => Some(
             with_causes(&format!("cannot ask the node at {address}: {error}"), &*error)

@@ -184,12 +184,12 @@ pub enum ApiError {
     },
     /// The search for a latest match exceeded its scan budget; nothing was written.
     #[error(
-        "the search for the latest match of query {index} exceeds {limit} ({maximum}): {}",
-        index_advice(.fields)
+        "the search for the latest match of query {index} exceeds {}",
+        exceeded_scan(.limit, *.maximum, .fields)
     )]
     ScanBudgetExceeded {
         /// Name of the limit as in the configuration: `check_scan_keys` or `check_scan_ms` for a save,
-        /// `read_scan_keys` or `read_scan_ms` for a read.
+        /// `read_scan_keys` or `read_scan_ms` for a read. An [unfinished index](Self::unfinished_index) may follow.
         limit: String,
         /// The value of the limit.
         maximum: u64,
@@ -359,6 +359,21 @@ impl ApiError {
         matches!(self, Self::LimitExceeded { limit, .. } if limit == MIN_FREE_BYTES_LIMIT || limit == QUOTA_STORED_BYTES_LIMIT)
     }
 
+    /// Adds to a [`ScanBudgetExceeded`](Self::ScanBudgetExceeded) that the index `name` is still being built.
+    #[must_use]
+    pub fn with_unfinished_index(mut self, name: Option<&str>) -> Self {
+        if let (Self::ScanBudgetExceeded { limit, .. }, Some(name)) = (&mut self, name) {
+            limit.extend([UNFINISHED_INDEX, name]);
+        }
+        self
+    }
+
+    /// The index that will serve a search that has exceeded its budget, once it is built.
+    pub fn unfinished_index(&self) -> Option<&str> {
+        let Self::ScanBudgetExceeded { limit, .. } = self else { return None };
+        Some(limit.split_once(UNFINISHED_INDEX)?.1)
+    }
+
     /// Whether the request was refused because of who made it. That says nothing about earlier attempts.
     pub fn is_about_caller(&self) -> bool {
         matches!(self, Self::Unauthenticated { .. } | Self::PermissionDenied { .. })
@@ -446,6 +461,17 @@ fn conflict(expected: &Position, actual: &Position) -> String {
 
 fn code_unless_known(reason: Reason, code: Code) -> String {
     if reason == Reason::Unspecified { format!(" ({code:?})") } else { String::new() }
+}
+
+const UNFINISHED_INDEX: &str = " until the build of ";
+
+fn exceeded_scan(limit: &str, maximum: u64, fields: &[String]) -> String {
+    match limit.split_once(UNFINISHED_INDEX) {
+        Some((limit, name)) => {
+            format!("{limit} ({maximum}): the index {name} is still being built, so try again later")
+        }
+        None => format!("{limit} ({maximum}): {}", index_advice(fields)),
+    }
 }
 
 fn index_advice(fields: &[String]) -> String {

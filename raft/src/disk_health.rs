@@ -106,7 +106,7 @@ pub(crate) struct Known {
     pub(crate) own_latency_ms: u64,
     /// As followers last told this leader, and when.
     pub(crate) latencies_ms: BTreeMap<NodeId, (Instant, u64)>,
-    unhealthy: BTreeSet<NodeId>,
+    pub(crate) unhealthy: BTreeSet<NodeId>,
     /// What a majority stays within, for this leader's heartbeats.
     pub(crate) announced_ms: Option<u64>,
     /// The same as a leader last announced it, and when.

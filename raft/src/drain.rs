@@ -1,27 +1,63 @@
-//! Whether a member is being taken out of service.
+//! Whether a member is out of service: because an operator drains it, or because it lacks its indexes (ADR 057).
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
-/// A member that drains hands leadership over, and stands for election only if no other member wins. Every call of a client
-/// checks this, so reading it takes no lock.
+/// A member that drains sends its clients and duties to others. Every call of a client checks this, so that takes no lock.
 #[derive(Debug, Default)]
 pub struct Drain {
-    is_on: AtomicBool,
+    is_requested: AtomicBool,
+    /// It builds the indexes that it lacks. On a full disk it does not, and takes clients, who may have to free space through it.
+    is_building: AtomicBool,
     changed: Notify,
+    lacks_indexes: watch::Sender<bool>,
 }
 
 impl Drain {
-    /// Begins or ends the drain.
+    /// Begins or ends an operator's drain.
     pub fn set(&self, is_on: bool) {
-        self.is_on.store(is_on, SeqCst);
+        self.is_requested.store(is_on, SeqCst);
         self.changed.notify_waiters();
     }
 
-    /// Whether the member drains.
+    pub(crate) fn set_building(&self, is_building: bool) {
+        if self.is_building.swap(is_building, SeqCst) != is_building {
+            self.changed.notify_waiters();
+        }
+    }
+
+    pub(crate) fn set_lacks_indexes(&self, lacks: bool) {
+        match (self.lacks_indexes.send_replace(lacks), lacks) {
+            (false, true) => tracing::info!("this node is not ready until it has built its indexes"),
+            (true, false) => tracing::info!("the indexes are built"),
+            _ => {}
+        }
+    }
+
+    /// Whether the member drains, for either reason.
     pub fn is_on(&self) -> bool {
-        self.is_on.load(SeqCst)
+        self.is_requested() || self.is_building.load(SeqCst)
+    }
+
+    /// Whether an operator drains it.
+    pub fn is_requested(&self) -> bool {
+        self.is_requested.load(SeqCst)
+    }
+
+    /// Whether it has yet to build its indexes after a join or a snapshot.
+    pub fn lacks_indexes(&self) -> bool {
+        *self.lacks_indexes.borrow()
+    }
+
+    /// Announces changes of [`lacks_indexes`](Self::lacks_indexes).
+    pub fn watch_indexes(&self) -> watch::Receiver<bool> {
+        self.lacks_indexes.subscribe()
+    }
+
+    /// Whether it hands leadership over, and stands for election only if no other member wins.
+    pub fn avoids_leading(&self) -> bool {
+        self.is_requested() || self.lacks_indexes()
     }
 
     /// Waits until the member drains, or does not.

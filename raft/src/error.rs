@@ -251,6 +251,9 @@ pub enum ChangeError {
         "node {0} still responds at its old address: stop it there, or correct `node_id` and `moved_members`"
     )]
     NotMoved(NodeId),
+    /// The member has yet to build its indexes.
+    #[error("node {0} builds its indexes: wait until `tidemark cluster status` no longer says so")]
+    LacksIndexes(NodeId),
 }
 
 impl ChangeError {
@@ -261,6 +264,7 @@ impl ChangeError {
             | Self::Behind { .. }
             | Self::Unapplied { .. }
             | Self::Silent(_)
+            | Self::LacksIndexes(_)
             | Self::NotMoved(_) => true,
             Self::NotLeader { .. }
             | Self::UnknownMember(_)

@@ -70,7 +70,7 @@ pub struct Retention {
     pub flush_interval_ms: u64,
     /// The log is cut when it holds more than this many bytes …
     pub snapshot_log_bytes: u64,
-    /// … and keeps this many, so that a member that was down briefly needs no snapshot.
+    /// … and keeps this many, so that a member that was down briefly needs no snapshot. 0: a tenth of the database, from 128 MiB to 4 GiB.
     pub keep_log_bytes: u64,
 }
 
@@ -126,11 +126,6 @@ pub async fn start<RT: AsyncRuntime>(
     let identity = options.identity;
     let log = open_log(&options, &environment).await?;
     let databases = open_databases(&options, &environment).await?;
-    let contacts = Arc::new(Contacts::new(
-        options.client_address.clone(),
-        options.feature_level,
-        Arc::clone(&environment.clock),
-    ));
     let replica = Replica::open(environment.clone(), Arc::clone(&databases), log.handle(), options.group_id)
         .map_err(|source| StartError::State { dir: databases.dir().to_owned(), source })?;
     let replica = Arc::new(replica);
@@ -138,6 +133,16 @@ pub async fn start<RT: AsyncRuntime>(
     check_feature_level(&options, &replica)?;
     crate::examination::check_at_start(&replica, options.group_id).await?;
 
+    let checking = Arc::clone(&replica);
+    let checked = environment.blocking(move || checking.check_lost_indexes()).await;
+    checked.map_err(|source| StartError::State { dir: databases.dir().to_owned(), source })?;
+
+    let contacts = Arc::new(Contacts::new(
+        options.client_address.clone(),
+        options.feature_level,
+        Arc::clone(&environment.clock),
+        Arc::clone(&replica.drain),
+    ));
     let activity = Arc::<RaftCounters>::default();
     let config = configuration(&options)?;
     let network = Network::<RT>::new(Shared {
@@ -310,7 +315,9 @@ fn assemble<RT: AsyncRuntime>(
         environment: environment.clone(),
     };
     let barrier = ReadIndex::start(&environment, Arc::new(remote_round), round_timeout);
-    run_duties(&environment, &options, &replica, &contacts.space, &raft);
+    let is_new =
+        options.initial_members.is_empty() && stores.own_member().is_none_or(|own| own.becomes_voter);
+    run_duties(&environment, &options, &replica, &contacts.space, &raft, is_new);
     let members = Arc::new(Members {
         raft: raft.clone(),
         own_id: identity.node_id,
@@ -331,6 +338,7 @@ fn assemble<RT: AsyncRuntime>(
         replica: Arc::clone(&replica),
         contacts: Arc::clone(&contacts),
         timing: options.timing,
+        started: tokio::time::Instant::now(),
     };
     environment
         .executor

@@ -114,7 +114,9 @@ pub(super) async fn remove(api: &dyn Api, args: &RemoveArgs, output: Output) -> 
 pub(super) async fn replace(api: &dyn Api, args: &ReplaceArgs, output: Output) -> Result<(), CliError> {
     let ReplaceArgs { node_id, successor_id, wait } = *args;
     let advice = disposal(api, node_id).await?;
-    let has_caught_up = |member: &MemberInfo| member.reachable && member.lag_entries <= LAG_ENTRIES;
+    let has_caught_up = |member: &MemberInfo| {
+        member.reachable && member.lag_entries <= LAG_ENTRIES && member.indexed_percent.is_none()
+    };
     until(api, successor_id, wait, has_caught_up).await?;
     api.change_members(Change::Replace(ReplaceMember { node_id, successor_id })).await?;
     gone(node_id, Some(successor_id), &advice, output)
@@ -201,11 +203,15 @@ async fn until(
 
 fn tell(progress: &ProgressBar, member: &MemberInfo) {
     let node_id = member.node_id;
-    progress.set_message(if member.reachable {
-        format!("node {node_id} lags by {} entries", grouped(member.lag_entries))
-    } else {
-        format!("node {node_id} does not respond yet: {}", member.problem)
-    });
+    progress.set_message(
+        if let Some(percent) = member.indexed_percent.filter(|_| member.lag_entries <= LAG_ENTRIES) {
+            format!("node {node_id} builds its indexes ({percent}%)")
+        } else if member.reachable {
+            format!("node {node_id} lags by {} entries", grouped(member.lag_entries))
+        } else {
+            format!("node {node_id} does not respond yet: {}", member.problem)
+        },
+    );
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod drain;
 pub mod force_new;
 mod members;
+mod patience;
 mod scrub;
 mod verdict;
 
@@ -27,6 +28,7 @@ use crate::{
     retention,
 };
 
+pub(crate) use patience::patiently;
 pub use verdict::{Health, LAG_ENTRIES, Verdict, verdict};
 
 /// The status must not wait for a cluster that is losing its quorum.
@@ -60,9 +62,9 @@ pub enum ClusterCommand {
 /// How replicas are compared.
 #[derive(Args, Debug)]
 pub struct VerifyArgs {
-    /// How long all members may take to compute their digests.
-    #[arg(long, default_value_t = 30, value_name = "SECONDS")]
-    patience: u32,
+    /// How long all members may take to compute their digests [default: as long as they respond].
+    #[arg(long, value_name = "SECONDS")]
+    patience: Option<u32>,
 }
 
 /// Runs the command.
@@ -70,7 +72,8 @@ pub async fn run(api: &Client, command: ClusterCommand, output: Output) -> Resul
     match command {
         ClusterCommand::Status => status(api, output).await,
         ClusterCommand::Verify(args) => {
-            let compared = api.compare_replicas(Duration::from_secs(u64::from(args.patience))).await?;
+            let compared =
+                patiently(args.patience, || api.cluster_info(), |limit| api.compare_replicas(limit)).await?;
             verify(&compared, output)
         }
         ClusterCommand::Scrub(args) => scrub::run(api, &args, output).await,
@@ -245,7 +248,7 @@ pub fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_js
             "clock_offset_ms": member.clock_offset_ms, "stamp_offset_ms": member.stamp_offset_ms,
             "feature_level": member.feature_level, "free_bytes": member.free_bytes,
             "min_free_bytes": member.min_free_bytes, "disk_problem": member.disk_problem, "draining": member.draining,
-            "removal_waits_for_clock": member.removal_waits_for_clock,
+            "removal_waits_for_clock": member.removal_waits_for_clock, "indexed_percent": member.indexed_percent,
             "boundaries_with_unknown_names": member.boundaries_with_unknown_names,
             "costly_conditions": member.costly_conditions.iter().map(costly).collect::<Vec<_>>(),
         })

@@ -5,7 +5,7 @@ pub mod record;
 mod replay;
 mod report;
 
-use std::{path::PathBuf, time::Duration};
+use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use tidemark_client::{ApiError, Client, Error};
@@ -15,6 +15,7 @@ pub use self::list::{ErasureCommand, list};
 use crate::{
     Connection,
     arguments::query::QueryText,
+    cluster::patiently,
     exit::CliError,
     output::{Output, waiting},
     signals,
@@ -64,9 +65,9 @@ pub struct EraseArgs {
     /// Where to write the cleaned backup. It may be the same file.
     #[arg(long, value_name = "FILE", requires = "backup", conflicts_with = "boundary")]
     to: Option<PathBuf>,
-    /// How long one erasure may take.
-    #[arg(long, default_value_t = 3_600, value_name = "SECONDS")]
-    patience: u32,
+    /// How long one erasure may take [default: as long as the cluster responds].
+    #[arg(long, value_name = "SECONDS")]
+    patience: Option<u32>,
     /// Erases. This cannot be undone.
     #[arg(long)]
     yes: bool,
@@ -78,8 +79,7 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
     if let (Some(requests), Some(backup), Some(to)) = (&recorded, args.backup, args.to) {
         return replay::to_backup(requests.clone(), backup, to, output).await;
     }
-    let caller =
-        Caller { client: connection.client().await?, patience: Duration::from_secs(args.patience.into()) };
+    let caller = Caller { client: connection.client().await?, patience: args.patience };
     if let Some(requests) = recorded {
         return replay::to_cluster(&caller, requests, args.yes, output).await;
     }
@@ -115,7 +115,7 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
 
 struct Caller {
     client: Client,
-    patience: Duration,
+    patience: Option<u32>,
 }
 
 impl Caller {
@@ -124,7 +124,8 @@ impl Caller {
         let call = async {
             // A cluster that is down must fail after --timeout, not after --patience.
             self.client.get_boundary(&request.boundary).await?;
-            self.client.erase(request, self.patience).await
+            patiently(self.patience, || self.client.cluster_info(), |limit| self.client.erase(request, limit))
+                .await
         };
         let response = tokio::select! {
             response = call => response.map_err(CliError::from),

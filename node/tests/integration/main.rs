@@ -11,6 +11,7 @@ mod groups;
 #[path = "../support/http.rs"]
 mod http;
 mod identity;
+mod lost_indexes;
 mod membership;
 mod no_seeded_faults;
 #[cfg(feature = "orisun")]

@@ -238,7 +238,12 @@ fn replica(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<Prob
         let what = format!("the disk of node {id} is unhealthy: {}", member.disk_problem);
         return problem(what, "Check its volume. The node catches up by itself once the disk recovers.");
     }
-    if member.draining {
+    if let Some(percent) = member.indexed_percent {
+        if member.lag_entries <= LAG_ENTRIES {
+            let what = format!("node {id} builds its indexes ({percent}%), and takes no clients yet");
+            return problem(what, "It finishes by itself, unless its disk is full.");
+        }
+    } else if member.draining {
         let next = format!("Restart it, or run `tidemark cluster drain {id} --undo`.");
         return problem(format!("node {id} is drained"), &next);
     }

@@ -10,9 +10,7 @@ use tidemark_state_machine::{
 use tidemark_storage::{Batch, Db, Durability, KeyRange, metadata, tables};
 
 use super::{Replay, Result};
-use crate::database::Databases;
-
-const INDEX_ROWS: usize = 4_096;
+use crate::{backup::restore::INDEX_ROWS, database::Databases};
 
 impl Replay {
     /// Takes one step of building indexes, or of removing dropped ones. False: no work was left.

@@ -15,7 +15,7 @@ use std::{
 
 use openraft::storage::RaftLogStorage;
 use prost::Message;
-use tidemark_state_machine::{Fault, StateDigest, retention, timeline};
+use tidemark_state_machine::{Fault, StateDigest, index::backfill::IndexBackfill, retention, timeline};
 use tidemark_storage::{
     Direction, EventId,
     contract::{Batch, Db, Durability, Engine},
@@ -208,6 +208,19 @@ pub(crate) fn delete_table(db: &dyn Db, table: u8, batch: &mut Batch) -> Result<
     Ok(())
 }
 
+/// Events that one step indexes where no saves wait for it.
+pub(crate) const INDEX_ROWS: usize = 4_096;
+
+fn build_indexes(db: &dyn Db) -> Result<(), Error> {
+    tracing::info!("building the indexes");
+    let mut backfill = IndexBackfill::default();
+    while let Some(batch) = backfill.step(db, INDEX_ROWS)? {
+        db.commit(batch, Durability::Buffered)?;
+    }
+    Ok(())
+}
+
+/// Completes the indexes first, because no other member could serve while the founders build them.
 pub(crate) fn begin_anew(
     db: &dyn Db,
     target: &Target,
@@ -222,6 +235,7 @@ pub(crate) fn begin_anew(
     let membership = convert::membership(vec![voters], members).map_err(Error::Members)?;
     let membership = StoredMembership::new(Some(beginning()), membership);
 
+    build_indexes(db)?;
     let (mut batch, mut age_limits) = (Batch::new(), 0);
     for row in db.snapshot()?.rows(&tables::table_range(tables::BOUNDARIES), Direction::Ascending)? {
         let (key, value) = row?;

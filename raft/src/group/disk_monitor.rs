@@ -29,6 +29,7 @@ pub(super) struct DiskMonitor<RT: AsyncRuntime> {
     pub(super) replica: Arc<Replica>,
     pub(super) contacts: Arc<Contacts>,
     pub(super) timing: Timing,
+    pub(super) started: Instant,
 }
 
 /// A transfer cannot be taken back, so it is repeated until the term ends.
@@ -80,8 +81,8 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
 
     /// A member that drains lets the others go first, but it may be the only one whose log can win.
     fn defers(&self) -> bool {
-        self.contacts.drain.is_on()
-            && self.contacts.since_leader_contact().is_some_and(|since| since < 2 * self.election())
+        let silence = self.contacts.since_leader_contact().unwrap_or_else(|| self.started.elapsed());
+        self.contacts.drain.avoids_leading() && silence < 2 * self.election()
     }
 
     fn election(&self) -> Duration {
@@ -154,7 +155,8 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
         }
         let mut others: Vec<_> = membership.voter_ids().filter(|id| *id != self.own_id).collect();
         others.sort_by_key(|id| {
-            (self.latency_ms(&known, *id).unwrap_or(u64::MAX).max(majority_ms), self.contacts.unapplied(*id))
+            let latency_ms = self.latency_ms(&known, *id).map(|ms| ms.max(majority_ms));
+            (latency_ms.is_none(), known.unhealthy.contains(id), latency_ms, self.contacts.unapplied(*id))
         });
         (!others.is_empty()).then_some(others)
     }

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use openraft::AsyncRuntime;
 
 use super::{Options, Raft, index_builder::build_indexes, log_cutter::LogCutter};
@@ -17,12 +18,19 @@ pub(super) fn run_duties<RT: AsyncRuntime>(
     replica: &Arc<Replica>,
     space: &Arc<Space>,
     raft: &Raft<RT>,
+    is_new: bool,
 ) {
     let flush_interval = Duration::from_millis(options.retention.flush_interval_ms);
     environment.executor.spawn(Box::pin(flush_regularly(Arc::clone(replica), flush_interval)));
     let cut = LogCutter::new(options, replica, space, raft);
     environment.executor.spawn(Box::pin(cut.run()));
-    environment.executor.spawn(Box::pin(build_indexes(Arc::clone(replica), Arc::clone(space))));
+    let catching_up = is_new.then(|| {
+        replica.drain.set_lacks_indexes(true);
+        let raft = raft.clone();
+        // The only error is that consensus has ended.
+        async move { drop(raft.wait_for_recovery(None).await) }.boxed()
+    });
+    environment.executor.spawn(Box::pin(build_indexes(Arc::clone(replica), Arc::clone(space), catching_up)));
 }
 
 async fn flush_regularly(replica: Arc<Replica>, interval: Duration) {

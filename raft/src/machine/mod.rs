@@ -29,7 +29,9 @@ use parking_lot::Mutex;
 use prost::Message;
 use tidemark_proto::record;
 use tidemark_state_machine::{
-    Fault, Outcome, StateMachine, index::backfill::IndexBackfill, schedule::NextMoments,
+    Fault, Outcome, StateMachine,
+    index::backfill::{IndexBackfill, has_lost_indexes},
+    schedule::NextMoments,
 };
 use tidemark_storage::{
     Read,
@@ -53,6 +55,7 @@ use crate::{
     convert,
     database::Databases,
     disk_health::Stopwatch,
+    drain::Drain,
     environment::Environment,
     log::{LogHandle, backlog::Backlog},
     progress::Progress,
@@ -82,6 +85,7 @@ pub(crate) struct Replica {
     pub(crate) progress: watch::Sender<Progress>,
     /// Notified when indexes may have to be built or removed: at the start, after a snapshot, and by commands.
     pub(crate) index_work: Notify,
+    pub(crate) drain: Arc<Drain>,
     /// Counts chunks of the log that changed leases, and snapshots.
     pub(crate) lease_changes: watch::Sender<u64>,
     /// Counts chunks of the log that changed the catalog, and snapshots.
@@ -129,6 +133,7 @@ impl Replica {
             digests: Arc::new(Digests::new(progress.index())),
             progress: watch::Sender::new(progress),
             index_work: Notify::new(),
+            drain: Arc::default(),
             lease_changes: watch::Sender::new(0),
             catalog_changes: watch::Sender::new(0),
             left_rows: watch::Sender::new(0),
@@ -169,6 +174,11 @@ impl Replica {
             }
             Ok(Some(self.environment.clock.monotonic().saturating_sub(began)))
         })
+    }
+
+    /// Notes and returns whether the database has lost its indexes. Blocks.
+    pub(crate) fn check_lost_indexes(&self) -> Result<bool, Fault> {
+        self.between_chunks(|db| has_lost_indexes(db).inspect(|lost| self.drain.set_lacks_indexes(*lost)))
     }
 
     /// Puts everything applied so far on stable storage and lets the log be purged up to it. Blocks.
@@ -262,6 +272,8 @@ impl Replica {
         let progress =
             received.database.db.snapshot().map_err(Fault::from).and_then(|view| read_progress(&*view));
         let progress = progress.map_err(io::Error::other)?;
+        // The received state has no index entries.
+        self.drain.set_lacks_indexes(true);
         self.switch(received.database, progress.index()).map_err(io::Error::other)?;
         *machine = StateMachine::new();
         self.archive.refresh(&*self.databases.current()).map_err(io::Error::other)?;
@@ -270,7 +282,6 @@ impl Replica {
         self.digests.skip(progress.index());
         self.progress.send_replace(progress);
         self.wake_ups.wake_all();
-        // The received state has no index entries.
         self.index_work.notify_one();
         Ok(())
     }

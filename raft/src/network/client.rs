@@ -257,6 +257,7 @@ impl<RT: AsyncRuntime> Connection<RT> {
         self.shared.contacts.learn_feature_level(self.target, answer.feature_level);
         self.shared.contacts.space.learn(self.target, answer.disk);
         self.shared.contacts.disks.learn(self.target, &answer);
+        self.shared.contacts.lacks_indexes.lock().insert(self.target, answer.lacks_indexes);
         if let Some(applied) = answer.applied_index {
             self.shared.contacts.learn_unapplied(self.target, committed.saturating_sub(applied));
         }

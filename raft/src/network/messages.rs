@@ -117,6 +117,7 @@ pub(crate) fn append_answer<RT: AsyncRuntime>(
         disk: None,
         disk_latency_ms: None,
         has_unhealthy_disk: false,
+        lacks_indexes: false,
     }
 }
 

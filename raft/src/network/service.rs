@@ -106,9 +106,11 @@ pub struct Contacts {
     readings: Mutex<Readings>,
     feature_levels: Mutex<BTreeMap<NodeId, u32>>,
     unapplied: Mutex<BTreeMap<NodeId, u64>>,
+    /// As each member said in its latest answer to a heartbeat.
+    pub(crate) lacks_indexes: Mutex<BTreeMap<NodeId, bool>>,
     pub(crate) space: Arc<Space>,
     pub(crate) disks: DiskHealth,
-    pub(crate) drain: Drain,
+    pub(crate) drain: Arc<Drain>,
     /// Monotonic milliseconds of the last message of a leader, plus one; 0: none yet.
     leader_contact: AtomicU64,
     /// Changes when another member asks for a read index.
@@ -116,7 +118,12 @@ pub struct Contacts {
 }
 
 impl Contacts {
-    pub(crate) fn new(own_client_address: String, own_feature_level: u32, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(
+        own_client_address: String,
+        own_feature_level: u32,
+        clock: Arc<dyn Clock>,
+        drain: Arc<Drain>,
+    ) -> Self {
         Self {
             own_client_address,
             own_feature_level,
@@ -126,9 +133,10 @@ impl Contacts {
             readings: Mutex::default(),
             feature_levels: Mutex::default(),
             unapplied: Mutex::default(),
+            lacks_indexes: Mutex::default(),
             space: Arc::default(),
             disks: DiskHealth::default(),
-            drain: Drain::default(),
+            drain,
             follower_reads: Default::default(),
             leader_contact: AtomicU64::new(0),
         }
@@ -303,7 +311,8 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
             applied_index: Some(applied.map_or(0, |log_id| log_id.index)),
             disk: self.contacts.space.own(),
             disk_latency_ms: Some(disks.own_latency_ms),
-            has_unhealthy_disk: disks.problem.is_some() || self.contacts.drain.is_on(),
+            has_unhealthy_disk: disks.problem.is_some() || self.contacts.drain.avoids_leading(),
+            lacks_indexes: self.contacts.drain.lacks_indexes(),
             ..answer
         })
     }

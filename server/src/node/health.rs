@@ -18,6 +18,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Health {
     readiness: watch::Receiver<Readiness>,
     report: watch::Receiver<Report>,
+    lacks_indexes: watch::Receiver<bool>,
 }
 
 /// What the threads of consensus saw last.
@@ -38,8 +39,9 @@ impl Health {
             watch::channel(Report { at: Instant::now(), problem: None, waits_for_quorum: false });
         // A leader would have called within two elections.
         let grace = 2 * Duration::from_millis(config.raft.election_max_ms);
+        let lacks_indexes = raft.drain().watch_indexes();
         consensus.spawn(Box::pin(async move { match keep_reporting(&raft, grace, &reports).await {} }));
-        Self { readiness, report }
+        Self { readiness, report, lacks_indexes }
     }
 
     pub(super) fn is_live(&self) -> bool {
@@ -53,7 +55,9 @@ impl Health {
             Readiness::Stopping => Some("stopping"),
             _ if report.problem.is_some() => report.problem,
             Readiness::Recovering if !report.waits_for_quorum => Some("recovering"),
-            Readiness::Recovering | Readiness::Serving => None,
+            Readiness::Recovering | Readiness::Serving => {
+                self.lacks_indexes.borrow().then_some("building its indexes")
+            }
         }
     }
 
@@ -68,6 +72,7 @@ impl Health {
         tokio::select! {
             Ok(()) = self.readiness.changed() => {}
             Ok(()) = self.report.changed() => {}
+            Ok(()) = self.lacks_indexes.changed() => {}
             else => pending().await,
         }
     }
@@ -84,7 +89,7 @@ async fn keep_reporting(raft: &Handle, grace: Duration, reports: &watch::Sender<
             problem: raft
                 .disk_problem()
                 .map(|_| "the disk is stalled or slow")
-                .or(raft.drain().is_on().then_some("drained")),
+                .or(raft.drain().is_requested().then_some("drained")),
             waits_for_quorum: silence >= grace && is_member(),
         });
         sleep(POLL).await;
@@ -98,7 +103,11 @@ mod tests {
     fn health(readiness: Readiness, has_disk_problem: bool, waits_for_quorum: bool) -> Health {
         let report =
             Report { at: Instant::now(), problem: has_disk_problem.then_some("the disk"), waits_for_quorum };
-        Health { readiness: watch::channel(readiness).1, report: watch::channel(report).1 }
+        Health {
+            readiness: watch::channel(readiness).1,
+            report: watch::channel(report).1,
+            lacks_indexes: watch::channel(false).1,
+        }
     }
 
     #[tokio::test(start_paused = true)]

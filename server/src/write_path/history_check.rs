@@ -11,9 +11,9 @@ mod admission;
 mod costly;
 mod lanes;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use tidemark_raft::{Handle, environment::Environment};
+use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection,
     command::AppendRequest,
@@ -27,13 +27,16 @@ use self::{
     lanes::{Lanes, ScanLimit},
 };
 use super::{
-    SaveTrace,
+    SaveTrace, api_error,
     request::{SubmitError, WriteAnswer, WriteRequest},
     sequencer::{AttemptResult, Sequencer, append_size},
 };
 use crate::convert::errors;
 
 pub(crate) use costly::CostlyConditions;
+
+/// How long a save that this leader cannot check without its indexes waits for another leader.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Bounds of the check; see `limits` and `sequencer` in the configuration.
 #[derive(Clone, Debug)]
@@ -131,7 +134,8 @@ impl HistoryChecker {
                 HistoryCheck::Recorded(answer) => return Ok(WriteAnswer::Append(answer)),
                 HistoryCheck::OverBudget { observation_index: index } => {
                     let fields = fields_that_help(&request, index);
-                    return Err(SubmitError::OverBudget { limit, maximum, index, fields });
+                    let error = SubmitError::OverBudget { limit, maximum, index, fields };
+                    return Box::pin(self.over_budget(request, index, error, deadline)).await;
                 }
                 HistoryCheck::Differs { observation_index, expected, actual } => {
                     rejected(AppendRejection::ContextConflict { observation_index, expected, actual })
@@ -151,6 +155,23 @@ impl HistoryChecker {
             (confirmed, Arc::make_mut(&mut request).checked) = (true, None);
         }
         Err(SubmitError::Expired)
+    }
+
+    async fn over_budget(
+        &self,
+        request: Arc<AppendRequest>,
+        index: u32,
+        error: SubmitError,
+        deadline: Instant,
+    ) -> Result<WriteAnswer, SubmitError> {
+        let Some(name) = self.lanes.unfinished_index(request, index).await else { return Err(error) };
+        let mut leadership = self.raft.leadership();
+        let handed_over = leadership.wait_for(|now| !matches!(now, Leadership::Ready { .. }));
+        let patience = HAND_OVER_TIMEOUT.min((deadline - Instant::now()) / 2);
+        if self.raft.drain().lacks_indexes() && tokio::time::timeout(patience, handed_over).await.is_ok() {
+            return Err(SubmitError::NotLeader);
+        }
+        Ok(WriteAnswer::Refused(api_error(error).with_unfinished_index(Some(&name))))
     }
 }
 

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     boundary::{Boundary, BoundaryState},
     command::FEATURE_LEVEL_NAMES,
+    counters::counters,
     fault::Fault,
     first_format::is_first_format,
     query::LazyFields,
@@ -280,7 +281,7 @@ pub enum BackfillProgress {
     Building {
         /// Events that were looked at.
         events_scanned: u64,
-        /// The part, by event ids, in percent.
+        /// The part, in percent of the stored events.
         percent: u8,
     },
 }
@@ -295,13 +296,10 @@ pub fn built(
     let indexes = BoundaryIndexes::load(source, hash, boundary.incarnation)?;
     let mut progress = Progress::load(source, hash)?;
     begin_names(source, &indexes, &mut progress)?;
-    let (first, last) = (boundary.incarnation.get(), read::last_event_id(source)?.get());
-    let of = |cursor: Cursor| {
-        let done = cursor.last.map_or(0, |key| key.event_id.get().saturating_sub(first));
-        let all = cursor.until.map_or(last, NonZeroU64::get).saturating_sub(first).max(1);
-        // 100 % is only what is ready.
-        let percent = u8::try_from((u128::from(done) * 100 / u128::from(all)).min(99)).unwrap_or(99);
-        BackfillProgress::Building { events_scanned: cursor.events, percent }
+    let stored = counters(source, hash)?.events;
+    let of = |cursor: Cursor| BackfillProgress::Building {
+        events_scanned: cursor.events,
+        percent: percent(cursor.events, stored),
     };
     let prefixes = indexes.prefixes();
     let all = prefixes
@@ -309,4 +307,41 @@ pub fn built(
         .map(|prefix| progress.of(prefix).cursor.map_or(BackfillProgress::Ready, of))
         .collect();
     Ok((indexes, all))
+}
+
+/// The share of all events that are in all indexes of their boundary on this replica; at most 99.
+pub fn indexed_percent(source: &(impl Read + ?Sized)) -> Result<u8, Fault> {
+    let (mut indexed, mut all) = (0, 0);
+    for boundary in read::boundaries(source, None, usize::MAX)?.boundaries {
+        let stored = counters(source, boundary.hash())?.events;
+        all += stored;
+        indexed += built(source, &boundary)?.1.into_iter().fold(stored, |least, progress| match progress {
+            BackfillProgress::Ready => least,
+            BackfillProgress::Building { events_scanned, .. } => least.min(events_scanned),
+        });
+    }
+    Ok(percent(indexed, all))
+}
+
+/// 100 % is only what is ready.
+fn percent(done: u64, all: u64) -> u8 {
+    (done.saturating_mul(100) / all.max(1)).min(99) as u8
+}
+
+/// Whether this replica got events without their index entries, and has not built them all yet. The index on the event type shows
+/// that: apply keeps it complete from a boundary's first event on, and it is rebuilt together with the others.
+pub fn has_lost_indexes(source: &(impl Read + ?Sized)) -> Result<bool, Fault> {
+    if is_first_format(source)? {
+        return Ok(false);
+    }
+    for boundary in read::boundaries(source, None, usize::MAX)?.boundaries {
+        let of_type = Progress::load(source, boundary.hash())?.of(&entry::type_prefix(boundary.incarnation));
+        if !of_type.serves_keys()
+            && boundary.state != BoundaryState::Deleted
+            && counters(source, boundary.hash())?.events > 0
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -31,5 +31,5 @@ pub(crate) mod values;
 pub use backfill as fill;
 pub use definition::{IndexDefinition, IndexField, ValueType};
 pub use entry::Named;
-pub use plan::{attribute_index_name, type_index_name};
+pub use plan::{attribute_index_name, type_index_name, unfinished_index};
 pub use set::{BoundaryIndexes, CreatedIndex};

@@ -152,6 +152,31 @@ impl Planner {
     }
 }
 
+/// The name of an index that `query` will use once this replica has built it. Nothing if the query needs a scan even then.
+pub fn unfinished_index(
+    source: &(impl Read + ?Sized),
+    boundary: &Boundary,
+    query: &Query,
+) -> Result<Option<String>, Fault> {
+    let indexes = BoundaryIndexes::load(source, boundary.hash(), boundary.incarnation)?;
+    let mut progress = Progress::load(source, boundary.hash())?;
+    let mut finished = usable(&indexes, &progress);
+    finished.retain(|index| index.progress.cursor.is_none());
+    for prefix in indexes.prefixes() {
+        progress.of_mut(&prefix).begin_names();
+        progress.set(&prefix, None);
+    }
+    let (all, mut used) = (usable(&indexes, &progress), Vec::new());
+    for criterion in &query.criteria {
+        match plan_criterion(criterion, &all) {
+            Some(CriterionPlan::Intersect(lists)) => used.extend(lists.into_iter().map(|lists| lists.index)),
+            Some(CriterionPlan::Ranges(ranges)) => used.push(ranges.index),
+            None => return Ok(None),
+        }
+    }
+    Ok(used.into_iter().rfind(|name| finished.iter().all(|index| index.name != *name)))
+}
+
 /// An index whose entries cover the history, at least for keys.
 #[derive(Debug, PartialEq)]
 struct Usable {

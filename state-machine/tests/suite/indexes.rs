@@ -1,6 +1,8 @@
 //! Indexes never change an answer: random events, queries and definitions, while indexes are built, dropped,
 //! crashed and built anew after a snapshot, against a scan by hand.
 
+mod lost;
+
 use std::num::NonZeroU64;
 
 use bytes::Bytes;

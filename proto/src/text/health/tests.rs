@@ -71,6 +71,10 @@ fn each_trouble_of_a_member_is_named() {
         "Problem: node 2 is unreachable (refused)",
     );
     check(|node| node.draining = true, "Problem: node 2 is drained");
+    check(
+        |node| (node.draining, node.indexed_percent) = (true, Some(41)),
+        "Problem: node 2 builds its indexes (41%), and takes no clients yet",
+    );
     check(|node| node.disk_problem = "stalled".into(), "Problem: the disk of node 2 is unhealthy: stalled");
     check(
         |node| node.lag_entries = 1_234,

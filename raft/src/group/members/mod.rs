@@ -177,7 +177,7 @@ impl<RT: AsyncRuntime> Members<RT> {
 
     /// The voter that can take over now, if this leader drains.
     fn relief(&self) -> Option<NodeId> {
-        let (_, situation) = self.contacts.drain.is_on().then(|| self.situation())?.ok()??;
+        let (_, situation) = self.contacts.drain.avoids_leading().then(|| self.situation())?.ok()??;
         let can_lead = |id: &NodeId| {
             *id != self.own_id
                 && situation.check_successor(*id).is_ok()
@@ -188,7 +188,10 @@ impl<RT: AsyncRuntime> Members<RT> {
 
     async fn do_duty(&self) -> Result<(), ChangeError> {
         if let Some(successor) = self.relief() {
-            tracing::info!(successor, "handing leadership over because of the drain");
+            tracing::info!(
+                successor,
+                "handing leadership over because this node drains or lacks its indexes"
+            );
             return self.transfer(successor, Instant::now() + DUTY_TIMEOUT).await;
         }
         let next = || -> Result<_, ChangeError> {
@@ -255,6 +258,11 @@ impl<RT: AsyncRuntime> Members<RT> {
         let moved = stored.membership().nodes().filter_map(|(node_id, _)| {
             Some((*node_id, self.replica.environment.transport.moved_to(*node_id)?))
         });
+        // A learner may have its log before it has answered a heartbeat.
+        let lacks_indexes = |node_id: &NodeId| {
+            let said = self.contacts.lacks_indexes.lock().get(node_id).copied();
+            said.unwrap_or_else(|| stored.membership().voter_ids().all(|voter| voter != *node_id))
+        };
         let situation = Situation {
             own_id: self.own_id,
             membership: stored.membership().clone(),
@@ -267,6 +275,7 @@ impl<RT: AsyncRuntime> Members<RT> {
                 .map(|node_id| (*node_id, self.contacts.unapplied(*node_id)))
                 .collect(),
             heard: heard.collect(),
+            without_indexes: replication.keys().copied().filter(lacks_indexes).collect(),
         };
         Ok(Some((*stored.log_id(), situation)))
     }

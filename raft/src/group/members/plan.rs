@@ -63,6 +63,8 @@ pub(super) struct Situation {
     pub(super) unapplied: BTreeMap<NodeId, u64>,
     /// Members that have answered just now.
     pub(super) heard: BTreeSet<NodeId>,
+    /// Members that have yet to build their indexes.
+    pub(super) without_indexes: BTreeSet<NodeId>,
 }
 
 impl Situation {
@@ -186,6 +188,9 @@ impl Situation {
         let bytes = self.lacking_bytes.get(&node_id).copied().unwrap_or(0);
         if entries > CAUGHT_UP_ENTRIES || bytes > CAUGHT_UP_BYTES {
             return Err(ChangeError::Behind { node_id, entries });
+        }
+        if self.without_indexes.contains(&node_id) {
+            return Err(ChangeError::LacksIndexes(node_id));
         }
         let entries = self.unapplied.get(&node_id).copied().unwrap_or(0);
         if entries > UNAPPLIED_ENTRIES { Err(ChangeError::Unapplied { node_id, entries }) } else { Ok(()) }

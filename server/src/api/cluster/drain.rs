@@ -34,7 +34,7 @@ impl Api {
             return Ok(v1::DrainResponse::default());
         }
         let mut info = self.cluster_info().await;
-        if !self.raft.drain().is_on() {
+        if !self.raft.drain().is_requested() {
             let refusal = |why| ApiError::MembersUnchanged { why };
             check_majority(&info).map_err(refusal)?;
             self.raft.drain().set(true);

@@ -172,7 +172,10 @@ impl Api {
             .or(best)
             .ok_or_else(|| api_error(ChangeError::LastVoter(own_id)))?;
         if to != own_id && !is_healthy(to) {
-            let why = if members.iter().any(|member| member.node_id == to && member.draining) {
+            let member = members.iter().find(|member| member.node_id == to);
+            let why = if member.is_some_and(|member| member.indexed_percent.is_some()) {
+                ChangeError::LacksIndexes(to).to_string()
+            } else if member.is_some_and(|member| member.draining) {
                 format!(
                     "node {to} is drained: choose another node, or run `tidemark cluster drain {to} --undo`"
                 )
@@ -266,6 +269,7 @@ fn api_error(error: ChangeError) -> ApiError {
         | ChangeError::Behind { .. }
         | ChangeError::Unapplied { .. }
         | ChangeError::Silent(_)
+        | ChangeError::LacksIndexes(_)
         | ChangeError::NotMoved(_)
         | ChangeError::NotVoter(_) => ApiError::MembersUnchanged { why: error.to_string() },
     }

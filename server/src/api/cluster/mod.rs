@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::{StreamExt, stream::FuturesUnordered};
 use tidemark_proto::{ApiError, peer, v1};
 use tidemark_raft::{MemberStatus, Role, clocks::Clocks, disk_health::DiskProblem, peer::PeerError};
-use tidemark_state_machine::{conditional::due, scrub::ScrubEvent};
+use tidemark_state_machine::{conditional::due, index::backfill::indexed_percent, scrub::ScrubEvent};
 use tokio::time::Instant;
 
 use super::Api;
@@ -42,12 +42,19 @@ impl Api {
         let (raft, db) = (self.raft.clone(), self.raft.database());
         let (write_path, now) = (self.write_path().clone(), Instant::now());
         let disk_problem = self.raft.disk_problem();
+        let lacks_indexes = self.raft.drain().lacks_indexes();
         let on_disk = self.environment.blocking(move || {
-            (raft.durable_applied_index(), db.disk_bytes(), write_path.costly_conditions().recent(&*db, now))
+            let percent = if lacks_indexes { indexed_percent(&*db).unwrap_or(0) } else { 0 };
+            (
+                raft.durable_applied_index(),
+                db.disk_bytes(),
+                write_path.costly_conditions().recent(&*db, now),
+                percent,
+            )
         });
-        let (durable, database_bytes, costly_conditions) =
+        let (durable, database_bytes, costly_conditions, percent) =
             if matches!(disk_problem, Some(DiskProblem::Stalled(_))) {
-                (Ok(0), Ok(0), Vec::new())
+                (Ok(0), Ok(0), Vec::new(), 0)
             } else {
                 on_disk.await
             };
@@ -88,7 +95,8 @@ impl Api {
             disk_bytes: self.raft.space().disk_bytes().unwrap_or(0),
             certificate_expires_at_ms: self.access.certificate_expires_at_ms(),
             peer_certificate_expires_at_ms: self.access.peer_certificate_expires_at_ms(),
-            draining: self.raft.drain().is_on(),
+            draining: self.raft.drain().is_requested() || lacks_indexes,
+            indexed_percent: lacks_indexes.then_some(percent.into()),
             removal_waits_for_clock,
             archive_configured: self.archiver.is_configured(),
             archive_problem: self.archiver.problem(),
@@ -108,6 +116,7 @@ impl Api {
     ) -> Result<v1::GetNodeStateResponse, ApiError> {
         let state = match self.reads.readiness() {
             Readiness::Recovering => v1::NodeState::Recovering,
+            _ if self.raft.drain().lacks_indexes() => v1::NodeState::Recovering,
             Readiness::Stopping => v1::NodeState::Stopping,
             Readiness::Serving if self.raft.in_quorum(QUORUM_TIMEOUT).await => v1::NodeState::Serving,
             Readiness::Serving => v1::NodeState::NoLeader,
@@ -263,6 +272,7 @@ impl Api {
                 costly_conditions: described.costly_conditions.into_iter().map(costly_condition).collect(),
                 disk_problem: described.disk_problem,
                 draining: described.draining,
+                indexed_percent: described.indexed_percent,
                 removal_waits_for_clock: described.removal_waits_for_clock,
                 archive_configured: described.archive_configured,
                 archive_problem: described.archive_problem,

@@ -6,6 +6,7 @@ use prost::Message;
 use tidemark_proto::{ApiError, READ_STREAM_REQUEST_BYTES_MAX, v1};
 use tidemark_state_machine::{
     Boundary, Fault,
+    index::unfinished_index,
     read::{self, Latest, PreparedQuery},
 };
 use tidemark_storage::{Position, Snapshot};
@@ -53,11 +54,15 @@ impl Api {
         let (own, budgets) = (Arc::clone(&search), self.reads.read_budgets());
         let found = self.reads.read(&search.boundary, level, deadline, move |snapshot, boundary| {
             let mut budget = budgets();
-            Ok((own.run(snapshot, boundary, &mut budget, usize::MAX)?, budget.is_out_of_time()))
+            let found = match own.run(snapshot, boundary, &mut budget, usize::MAX)? {
+                Ok(found) => Ok(found),
+                Err(index) => Err((index, unfinished_index(snapshot, boundary, own.asked[index].query())?)),
+            };
+            Ok((found, budget.is_out_of_time()))
         });
         let ((found, is_out_of_time), state) = found.await?;
         found.map(|found| v1::GetLatestByCriteriaResponse { read_state: Some(state), ..found }).map_err(
-            |index| {
+            |(index, unfinished)| {
                 let (limit, maximum) = if is_out_of_time {
                     ("read_scan_ms", self.limits.read_scan_ms)
                 } else {
@@ -69,6 +74,7 @@ impl Api {
                     index: u32::try_from(index).unwrap_or(u32::MAX),
                     fields: read::fields_to_index(search.asked[index].query()),
                 }
+                .with_unfinished_index(unfinished.as_deref())
             },
         )
     }

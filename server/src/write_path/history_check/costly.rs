@@ -9,7 +9,9 @@ use std::{
 
 use parking_lot::Mutex;
 use tidemark_proto::peer::CostlyCondition;
-use tidemark_state_machine::{BoundaryState, command::AppendRequest, query::Query, read};
+use tidemark_state_machine::{
+    BoundaryState, command::AppendRequest, index::unfinished_index, query::Query, read,
+};
 use tidemark_storage::Read;
 use tokio::time::Instant;
 
@@ -107,13 +109,17 @@ impl CostlyConditions {
     }
 }
 
-/// The name of the request's boundary, and the fields of its conditions that no index finds; nothing if the boundary is gone.
+/// The name of the request's boundary, and the fields of its conditions that no index finds; nothing if the boundary is gone,
+/// or while an index for them is being built.
 fn lacking_fields(view: &(impl Read + ?Sized), request: &AppendRequest) -> Option<(String, Vec<String>)> {
     let boundary = read::boundary(view, request.boundary)
         .ok()?
         .filter(|known| known.incarnation <= request.incarnation && known.state == BoundaryState::Active)?;
     let mut fields = BTreeSet::new();
     for observation in request.context.as_ref()?.observations() {
+        if unfinished_index(view, &boundary, &observation.query).ok()?.is_some() {
+            return None;
+        }
         for (plan, filters) in read::explain_with_filters(view, &boundary, &observation.query).ok()? {
             let mut useful = read::fields_to_index(&Query { criteria: vec![plan.criterion] });
             useful.retain(|field| filters.iter().any(|tag| tag.key == *field));

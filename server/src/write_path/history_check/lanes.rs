@@ -11,7 +11,8 @@ use tidemark_raft::{Handle, environment::Environment};
 use tidemark_state_machine::{
     Fault,
     command::AppendRequest,
-    read::{HistoryCheck, HistoryView, RowBudget, check_history},
+    index::unfinished_index,
+    read::{self, HistoryCheck, HistoryView, RowBudget, check_history},
 };
 use tokio::{sync::Semaphore, time::Instant};
 
@@ -116,6 +117,16 @@ impl Lanes {
             (logged(found), limit)
         };
         Ok(self.environment.blocking(job).await)
+    }
+
+    /// The index that is being built for the observation `index`, if there is one.
+    pub(super) async fn unfinished_index(&self, request: Arc<AppendRequest>, index: u32) -> Option<String> {
+        let db = self.raft.database();
+        let find = move || {
+            let query = &request.context.as_ref()?.observations().get(index as usize)?.query;
+            logged(unfinished_index(&*db, &logged(read::boundary(&*db, request.boundary))??, query))?
+        };
+        self.environment.blocking(find).await
     }
 
     fn work(&self) {
