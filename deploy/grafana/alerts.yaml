@@ -36,6 +36,11 @@ groups:
         expr: min without (instance) (tidemark_archive_lag_seconds) > 300
         annotations:
           summary: The archive lacks more than five minutes of appends. `tidemark archive status` says why.
+      - alert: TidemarkArchiveNeedsBase
+        expr: min without (instance) (tidemark_archive_needs_base) == 1
+        for: 5m
+        annotations:
+          summary: New appends cannot be restored until a base is complete. Check `tidemark archive status`.
   - name: tidemark-ticket
     rules:
       - alert: TidemarkEventsUndecided

@@ -6,7 +6,7 @@ groups:
         expr: tidemark_standby_failing == 1
         for: 5m
         annotations:
-          summary: The standby cannot follow the archive. Its log says why.
+          summary: The standby cannot follow the archive, or could not be a member. Its log says why.
       - alert: TidemarkStandbyBehind
         expr: tidemark_standby_lag_seconds > 300
         for: 5m

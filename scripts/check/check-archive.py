@@ -15,7 +15,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 
-from archive_drills import erasures, failures, fixture, promotions, restores
+from archive_drills import addressing, erasures, failures, fixture, mistakes, promotions, restores
 from archive_drills.sites import Drill, interrupted
 
 # The longest come first.
@@ -24,11 +24,15 @@ DRILLS = {
     "outage": failures.outage,
     "promotion": promotions.promotion,
     "erasure": erasures.erasure,
+    "checks": mistakes.checks,
+    "blip": mistakes.blip,
+    "returns": mistakes.returns,
     "rivals": promotions.rivals,
     "copies": restores.copies,
     "damage": failures.damage,
     "upkeep": failures.upkeep,
     "fixture": fixture.check,
+    "addressing": addressing.addressing,
 }
 
 

@@ -278,7 +278,7 @@ impl Node {
             security::access_options(&config, (certificate.clone(), grpc.certificates.clone()), admin_token),
         ));
         api.scrubber().scrub_after(config.storage.scrub_after);
-        let (superseded, may_serve) = archive::attach(archive, &config, &api);
+        let (superseded, serve) = archive::attach(archive, &config, &api, readiness.clone());
         client_tasks.spawn(removal::exit_after(superseded, &supervisor, &removed));
         raft.set_peer_handler(Arc::new(NodePeerHandler::new(&api)));
         client_tasks.spawn(Box::pin({
@@ -357,13 +357,7 @@ impl Node {
         } else {
             tokio::spawn(serving)
         };
-        client_tasks.spawn(Box::pin(recover(
-            raft.clone(),
-            catalog,
-            Arc::downgrade(&api),
-            may_serve,
-            readiness.clone(),
-        )));
+        client_tasks.spawn(Box::pin(recover(raft.clone(), catalog, Arc::downgrade(&api), serve)));
         Ok(Self {
             raft,
             api,
@@ -554,13 +548,7 @@ fn memory_dir(config: &Config) -> Result<Option<PathBuf>, StartError> {
         .map_err(|source| StartError::MemoryDirectory { path, source })
 }
 
-async fn recover(
-    raft: Handle,
-    catalog: Arc<Catalog>,
-    api: Weak<Api>,
-    may_serve: impl Future,
-    readiness: watch::Sender<Readiness>,
-) {
+async fn recover(raft: Handle, catalog: Arc<Catalog>, api: Weak<Api>, serve: impl Future) {
     raft.wait_for_recovery().await;
     // Requests meet a catalog that is as old as the node's state.
     if let Err(fault) = catalog.refresh().await {
@@ -574,13 +562,5 @@ async fn recover(
             "access is not enforced: whoever reaches this node may read and write everything; see docs/operations/security.md"
         );
     }
-    may_serve.await;
-    readiness.send_if_modified(|readiness| {
-        let recovering = *readiness == Readiness::Recovering;
-        if recovering {
-            *readiness = Readiness::Serving;
-            tracing::info!("recovered; serving");
-        }
-        recovering
-    });
+    serve.await;
 }

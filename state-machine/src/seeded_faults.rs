@@ -232,11 +232,17 @@ mod planted {
         ErasureIgnoresRenames,
         /// Conditions see only the names that they have.
         ConditionsIgnoreRenames,
+        /// A node serves although it cannot read the records after its cluster's last one.
+        ServesInDoubt,
+        /// A promotion does not check that its standbys can start.
+        PromotesUnchecked,
+        /// A take-over does not compare the archive's erasures with its own.
+        TakeOverIgnoresErasures,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 98] = [
+        pub const ALL: [(&'static str, Self); 101] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -335,6 +341,9 @@ mod planted {
             ("preview-skips-scheduled", Self::PreviewSkipsScheduled),
             ("erasure-ignores-renames", Self::ErasureIgnoresRenames),
             ("conditions-ignore-renames", Self::ConditionsIgnoreRenames),
+            ("serves-in-doubt", Self::ServesInDoubt),
+            ("promotes-unchecked", Self::PromotesUnchecked),
+            ("take-over-ignores-erasures", Self::TakeOverIgnoresErasures),
         ];
 
         /// The fault of this name.

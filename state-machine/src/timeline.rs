@@ -5,7 +5,7 @@
 
 use prost::Message;
 use tidemark_proto::record::{Ancestor, ImportedHistory, TimelineRow};
-use tidemark_storage::{EventId, Position, Read, contract::Batch, metadata, tables};
+use tidemark_storage::{EventId, EventKey, Position, Read, contract::Batch, metadata, tables};
 
 use crate::{
     boundary::Boundary, catalog::archive, command::IMPORTED_ID_MAX, fault::Fault, read, state::State,
@@ -70,6 +70,21 @@ impl Timeline {
         Some(end(ancestor.clock_ms, ancestor.last_event_id))
     }
 
+    /// The last position that has survived, if `position` may be a head that an idle ancestor has reached after its successor began.
+    /// A reader would pass the successor's first events from there.
+    pub fn outlived(&self, boundary: &Boundary, position: Position) -> Option<Position> {
+        let id = EventId::new(u64::try_from(position.prepare_position).ok()?).ok()?;
+        let ancestor = self
+            .0
+            .ancestors
+            .iter()
+            .find(|ancestor| ancestor.last_event_id == id.get() && boundary.incarnation <= id)?;
+        let age_ms = ancestor.second_skip_to.checked_sub(ancestor.skipped_to + SKIPPED_EVENT_IDS_MIN)?
+            / EVENT_IDS_PER_MS;
+        let at = |clock_ms| Position::new(boundary.clock_bucket(clock_ms), id);
+        (position > at(ancestor.clock_ms + age_ms).max(boundary.removed_to)).then(|| at(ancestor.clock_ms))
+    }
+
     /// The head that an imported boundary had in its source.
     pub fn imported_to(&self, boundary: &Boundary) -> Option<Position> {
         let import = self.0.imports.iter().find(|import| import.incarnation == boundary.incarnation.get())?;
@@ -103,6 +118,12 @@ pub fn lost(
     let (timeline, has_taken_over) = (Timeline::read(source)?, archive::read(source)?.timeline > 1);
     if timeline == Timeline::default() && !has_taken_over {
         return Ok(None);
+    }
+    // A scheduled event with the ancestor's last id has such a position, too.
+    if let Some(last) = timeline.outlived(boundary, position)
+        && source.get(&tables::event_key(&EventKey::at(boundary.hash(), position)))?.is_none()
+    {
+        return Ok(Some(last));
     }
     let head = read::head(source, boundary)?;
     // A cluster that has undone a promotion has no ancestor, and does not know where the other history began.

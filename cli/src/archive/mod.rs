@@ -72,6 +72,9 @@ pub struct StartArgs {
     /// Continues the archive of another cluster, whose nodes then exit.
     #[arg(long)]
     take_over: bool,
+    /// Takes over although this cluster has values that the other one has erased.
+    #[arg(long, requires = "take_over")]
+    undo_erasures: bool,
     /// Confirms a take-over, or the loss of restore points. Without it, these are only shown.
     #[arg(long)]
     yes: bool,
@@ -141,6 +144,7 @@ async fn start(client: &Client, args: &StartArgs, output: Output) -> Result<(), 
         base_every_ms: ms(args.base_every),
         take_over: args.take_over,
         confirm: args.yes,
+        undo_erasures: args.undo_erasures,
     };
     let response = client.start_archive(request).await?;
     let (started, timeline) = (response.started, response.timeline);
@@ -148,14 +152,20 @@ async fn start(client: &Client, args: &StartArgs, output: Output) -> Result<(), 
     if output.form() == Form::Json {
         output.json(&json!({
             "started": started, "timeline": timeline, "keep_ms": response.keep_ms, "base_every_ms": response.base_every_ms,
-            "ended_written_at": ended, "lost": status::windows_json(&response.lost),
+            "ended_written_at": ended, "lost": status::windows_json(&response.lost), "undone_erasures": response.undone_erasures,
         }))?;
     } else {
         if let Some(at) = ended {
             output.line(format!(
-                "this ends timeline {}, last written at {at}, and the nodes of its cluster exit",
-                timeline - 1
+                "this ends timeline {}, last written at {at}, and the nodes of {} exit",
+                timeline - 1,
+                if response.ended_cluster.is_empty() { "its cluster" } else { &response.ended_cluster }
             ))?;
+            response
+                .undone_erasures
+                .iter()
+                .try_for_each(|id| output.line(format!("this undoes erasure {id}")))?;
+            output.line("erasures that have not reached the archive are undone")?;
         }
         status::print_lost(&response.lost, output)?;
         if started {

@@ -126,7 +126,7 @@ pub async fn run(args: PointArgs, config: &Config, output: Output) -> Result<(),
     let state = (point.events, point.progress.last_event_id);
     crate::restore::report(&restored, state, config, (&args.for_others(&point), json), output)?;
     note(
-        "the new cluster writes no archive; if it replaces the old one, run: tidemark archive start --take-over --url NEW_NODE",
+        "the new cluster writes no archive; to replace the cluster that does, and to stop all its nodes, run: tidemark archive start --take-over --url NEW_NODE",
     );
     Ok(())
 }

@@ -17,9 +17,11 @@ use crate::{
 
 /// The warning that the command prints without --yes.
 const WARNING: &str = "\
-This makes a new cluster out of this one node. Do it only if most of the other nodes are lost for good.
+This makes a new cluster out of this one node. Do it only if most of the other nodes are lost for good; on a standby,
+only if the primary site and its archive are.
 
  * Appends that only the other nodes held are lost, even if they were acknowledged. Their positions get HISTORY_LOST.
+ * Erasures that this node lacks are undone: replay their record.
  * The old cluster must never run again: both would take writes, and they could never be merged.
  * Any remaining nodes must start again with empty data directories and --join.
 
@@ -28,10 +30,10 @@ Nothing was changed. To do it, stop the node, copy its data directory, and add -
 /// The node that becomes the new cluster.
 #[derive(Args, Debug)]
 pub struct ForceNewArgs {
-    /// The data directory of the stopped node.
+    /// The data directory of the stopped member or standby.
     #[arg(long, value_name = "PATH")]
     data_dir: PathBuf,
-    /// The node's storage engine.
+    /// The storage engine to try first.
     #[arg(long, default_value_t, value_parser = Engine::from_str)]
     engine: Engine,
     /// Confirms that the rest of the cluster is permanently lost.
@@ -61,7 +63,7 @@ pub async fn run(args: ForceNewArgs, output: Output) -> Result<(), CliError> {
         grouped(SKIPPED_EVENT_IDS),
     ))?;
     let next = format!(
-        "start it with `tidemark server --data-dir {} --peer-listen HOST:PORT`, without --node-id, --initial-members and \
+        "start it with `tidemark server --data-dir {} --peer-listen HOST:PORT` and its engine, without --node-id, --initial-members and \
          --join; then let empty nodes join it",
         args.data_dir.display()
     );

@@ -1066,7 +1066,7 @@ type MemberInfo struct {
 	Scrubbed uint64 `protobuf:"varint,37,opt,name=scrubbed,proto3" json:"scrubbed,omitempty"`
 	// What its scrub does or waits for; empty if it has none to do.
 	ScrubActivity string `protobuf:"bytes,38,opt,name=scrub_activity,json=scrubActivity,proto3" json:"scrub_activity,omitempty"`
-	// The member was told to drain.
+	// The member was told to drain, or has an `indexed_percent`.
 	Draining bool `protobuf:"varint,39,opt,name=draining,proto3" json:"draining,omitempty"`
 	// The member leads with a time that nothing has confirmed, so it removes nothing by age.
 	RemovalWaitsForClock bool `protobuf:"varint,40,opt,name=removal_waits_for_clock,json=removalWaitsForClock,proto3" json:"removal_waits_for_clock,omitempty"`
@@ -1079,8 +1079,10 @@ type MemberInfo struct {
 	// Strict boundaries to which it has appended a field or an attribute that no schema has: within 24 hours, and since their schemas
 	// changed. At most 16.
 	BoundariesWithUnknownNames []string `protobuf:"bytes,44,rep,name=boundaries_with_unknown_names,json=boundariesWithUnknownNames,proto3" json:"boundaries_with_unknown_names,omitempty"`
-	unknownFields              protoimpl.UnknownFields
-	sizeCache                  protoimpl.SizeCache
+	// Present while it builds its indexes after a join or a snapshot: the share of its events that are indexed.
+	IndexedPercent *uint32 `protobuf:"varint,45,opt,name=indexed_percent,json=indexedPercent,proto3,oneof" json:"indexed_percent,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *MemberInfo) Reset() {
@@ -1419,6 +1421,13 @@ func (x *MemberInfo) GetBoundariesWithUnknownNames() []string {
 		return x.BoundariesWithUnknownNames
 	}
 	return nil
+}
+
+func (x *MemberInfo) GetIndexedPercent() uint32 {
+	if x != nil && x.IndexedPercent != nil {
+		return *x.IndexedPercent
+	}
+	return 0
 }
 
 // Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
@@ -2559,7 +2568,9 @@ type StartArchiveRequest struct {
 	// Begins a new timeline in an archive that has one. The nodes of the cluster that wrote it exit.
 	TakeOver bool `protobuf:"varint,3,opt,name=take_over,json=takeOver,proto3" json:"take_over,omitempty"`
 	// Without it, a request that would end a timeline or delete restore points only reports that.
-	Confirm       bool `protobuf:"varint,4,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	Confirm bool `protobuf:"varint,4,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	// Takes over although this cluster lacks erasures that the archive lists.
+	UndoErasures  bool `protobuf:"varint,5,opt,name=undo_erasures,json=undoErasures,proto3" json:"undo_erasures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2622,6 +2633,13 @@ func (x *StartArchiveRequest) GetConfirm() bool {
 	return false
 }
 
+func (x *StartArchiveRequest) GetUndoErasures() bool {
+	if x != nil {
+		return x.UndoErasures
+	}
+	return false
+}
+
 type StartArchiveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// False: nothing has changed, because the request needs `confirm`.
@@ -2632,9 +2650,13 @@ type StartArchiveResponse struct {
 	// When the timeline that ends was last written. 0: none ends.
 	EndedWrittenAtMs uint64 `protobuf:"varint,5,opt,name=ended_written_at_ms,json=endedWrittenAtMs,proto3" json:"ended_written_at_ms,omitempty"`
 	// The restore points that `keep_ms` lets expire at once.
-	Lost          []*ArchiveWindow `protobuf:"bytes,6,rep,name=lost,proto3" json:"lost,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Lost []*ArchiveWindow `protobuf:"bytes,6,rep,name=lost,proto3" json:"lost,omitempty"`
+	// The cluster whose timeline ends, in words.
+	EndedCluster string `protobuf:"bytes,7,opt,name=ended_cluster,json=endedCluster,proto3" json:"ended_cluster,omitempty"`
+	// The ids of the erasures that this cluster lacks, if a timeline ends. At most 1,000.
+	UndoneErasures []string `protobuf:"bytes,8,rep,name=undone_erasures,json=undoneErasures,proto3" json:"undone_erasures,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StartArchiveResponse) Reset() {
@@ -2705,6 +2727,20 @@ func (x *StartArchiveResponse) GetEndedWrittenAtMs() uint64 {
 func (x *StartArchiveResponse) GetLost() []*ArchiveWindow {
 	if x != nil {
 		return x.Lost
+	}
+	return nil
+}
+
+func (x *StartArchiveResponse) GetEndedCluster() string {
+	if x != nil {
+		return x.EndedCluster
+	}
+	return ""
+}
+
+func (x *StartArchiveResponse) GetUndoneErasures() []string {
+	if x != nil {
+		return x.UndoneErasures
 	}
 	return nil
 }
@@ -3016,7 +3052,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x11quorum_contact_ms\x18\x03 \x01(\x04H\x00R\x0fquorumContactMs\x88\x01\x01\x12\"\n" +
 	"\rwall_clock_ms\x18\x04 \x01(\x04R\vwallClockMs\x12!\n" +
 	"\fundecided_ms\x18\x05 \x01(\x04R\vundecidedMsB\x14\n" +
-	"\x12_quorum_contact_ms\"\x98\x0e\n" +
+	"\x12_quorum_contact_ms\"\xda\x0e\n" +
 	"\n" +
 	"MemberInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
@@ -3068,12 +3104,14 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x12archive_configured\x18) \x01(\bR\x11archiveConfigured\x12'\n" +
 	"\x0farchive_problem\x18* \x01(\tR\x0earchiveProblem\x12,\n" +
 	"\x12archive_held_bytes\x18+ \x01(\x04R\x10archiveHeldBytes\x12A\n" +
-	"\x1dboundaries_with_unknown_names\x18, \x03(\tR\x1aboundariesWithUnknownNamesB\x12\n" +
+	"\x1dboundaries_with_unknown_names\x18, \x03(\tR\x1aboundariesWithUnknownNames\x12,\n" +
+	"\x0findexed_percent\x18- \x01(\rH\x05R\x0eindexedPercent\x88\x01\x01B\x12\n" +
 	"\x10_clock_offset_msB\x12\n" +
 	"\x10_stamp_offset_msB\r\n" +
 	"\v_free_bytesB\x1c\n" +
 	"\x1a_certificate_expires_at_msB!\n" +
-	"\x1f_peer_certificate_expires_at_ms\"l\n" +
+	"\x1f_peer_certificate_expires_at_msB\x12\n" +
+	"\x10_indexed_percent\"l\n" +
 	"\x0fCostlyCondition\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x16\n" +
 	"\x06fields\x18\x02 \x03(\tR\x06fields\x12%\n" +
@@ -3157,19 +3195,22 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\rArchiveWindow\x12\x1a\n" +
 	"\btimeline\x18\x01 \x01(\x04R\btimeline\x12\x17\n" +
 	"\afrom_ms\x18\x02 \x01(\x04R\x06fromMs\x12\x13\n" +
-	"\x05to_ms\x18\x03 \x01(\x04R\x04toMs\"\x89\x01\n" +
+	"\x05to_ms\x18\x03 \x01(\x04R\x04toMs\"\xae\x01\n" +
 	"\x13StartArchiveRequest\x12\x17\n" +
 	"\akeep_ms\x18\x01 \x01(\x04R\x06keepMs\x12\"\n" +
 	"\rbase_every_ms\x18\x02 \x01(\x04R\vbaseEveryMs\x12\x1b\n" +
 	"\ttake_over\x18\x03 \x01(\bR\btakeOver\x12\x18\n" +
-	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\xe8\x01\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\x12#\n" +
+	"\rundo_erasures\x18\x05 \x01(\bR\fundoErasures\"\xb6\x02\n" +
 	"\x14StartArchiveResponse\x12\x18\n" +
 	"\astarted\x18\x01 \x01(\bR\astarted\x12\x1a\n" +
 	"\btimeline\x18\x02 \x01(\x04R\btimeline\x12\x17\n" +
 	"\akeep_ms\x18\x03 \x01(\x04R\x06keepMs\x12\"\n" +
 	"\rbase_every_ms\x18\x04 \x01(\x04R\vbaseEveryMs\x12-\n" +
 	"\x13ended_written_at_ms\x18\x05 \x01(\x04R\x10endedWrittenAtMs\x12.\n" +
-	"\x04lost\x18\x06 \x03(\v2\x1a.tidemark.v1.ArchiveWindowR\x04lost\"\x14\n" +
+	"\x04lost\x18\x06 \x03(\v2\x1a.tidemark.v1.ArchiveWindowR\x04lost\x12#\n" +
+	"\rended_cluster\x18\a \x01(\tR\fendedCluster\x12'\n" +
+	"\x0fundone_erasures\x18\b \x03(\tR\x0eundoneErasures\"\x14\n" +
 	"\x12StopArchiveRequest\"\x15\n" +
 	"\x13StopArchiveResponse\"\x15\n" +
 	"\x13FlushArchiveRequest\"@\n" +

@@ -2065,6 +2065,7 @@ func (x *SubscriberBusy) GetRemainingMs() uint64 {
 type ScanBudgetExceeded struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The configuration key: check_scan_keys or check_scan_ms for a save, read_scan_keys or read_scan_ms for a read.
+	// If an index for the query is still being built, " until the build of " and its name follow.
 	Limit   string `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	Maximum uint64 `protobuf:"varint,2,opt,name=maximum,proto3" json:"maximum,omitempty"`
 	// Index of the observation of a save, or of the criterion of a read.

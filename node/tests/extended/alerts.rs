@@ -45,6 +45,7 @@ EventsFitNoSchema   tidemark_schema_misfits_total{}                         7   
 ErasureInterrupted  tidemark_erasures{state="interrupted",}                 0          1
 ScrubStalled        tidemark_scrub_pending_seconds{}                        0+60       86000+60
 ArchiveBehind       tidemark_archive_lag_seconds{}                          290        310
+ArchiveNeedsBase    tidemark_archive_needs_base{}                           0          1
 ArchiveFailing      tidemark_archive_failing{}                              0          1
 ArchiveGap          tidemark_archive_gaps{}                                 1          0+1
 ArchiveBaseOverdue  tidemark_archive_base_age_seconds{}                     86400+60   130000+60

@@ -138,6 +138,9 @@ async fn every_request_with_a_lost_position_is_refused_and_one_that_survived_goe
     }
 
     let last = new.lost(&lost).await.unwrap();
+    // An old cluster that runs on without appends reaches such a head, which is after the new cluster's first event.
+    let idle = v1::Position { commit_position: parse_position(&first).unwrap().commit_position + 1, ..last };
+    assert_eq!(new.lost(&text(idle)).await, Some(last));
     for after in [&opened, &text(last)] {
         assert_eq!(
             new.types(&format!("subscribe bank --after {after} --until-caught-up")).await,

@@ -49,6 +49,14 @@ pub fn state(status: &ArchiveStatus) -> &'static str {
     }
 }
 
+/// Who writes a timeline.
+pub fn owner(timeline: &record::ArchiveTimeline) -> String {
+    match &*timeline.cluster_identity {
+        "" => format!("the site that was promoted to timeline {}", timeline.id),
+        identity => format!("the cluster {identity}"),
+    }
+}
+
 /// `from … to … on timeline 1`.
 pub fn window(window: &ArchiveWindow) -> String {
     format!("from {} to {} on timeline {}", moment(window.from_ms), moment(window.to_ms), window.timeline)

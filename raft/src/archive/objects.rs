@@ -4,7 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{Stream, stream::BoxStream};
+use futures::{TryStreamExt, future::BoxFuture, stream::BoxStream};
 use tidemark_state_machine::seeded;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -33,11 +33,15 @@ pub trait Store: Send + Sync {
     async fn get(&self, name: &str) -> io::Result<Option<Bytes>>;
 
     /// The names below `folder`, at any depth, that sort after the name `after`. They come in any order.
+    /// A store with pages returns only the first one that has a name.
     async fn list(&self, folder: &str, after: &str) -> io::Result<BoxStream<'static, io::Result<String>>>;
 
     /// Deletes the object, if it exists.
     async fn delete(&self, name: &str) -> io::Result<()>;
 }
+
+/// Decides whether a request that has been failing for this long is repeated beyond the patience.
+pub type Persistence = Arc<dyn Fn(&Error, Duration) -> BoxFuture<'static, bool> + Send + Sync>;
 
 /// A store with its keys. Cheap to clone.
 #[derive(Clone)]
@@ -48,6 +52,9 @@ pub struct Archive {
     pub(super) random: Arc<dyn Random>,
     node: Option<Environment>,
     patience: Duration,
+    persistence: Option<Persistence>,
+    pub(super) site: Option<[u8; 16]>,
+    pub(super) operator: String,
 }
 
 /// What identifies an object as it is stored.
@@ -69,7 +76,17 @@ impl Archive {
         clock: Arc<dyn Clock>,
         random: Arc<dyn Random>,
     ) -> Self {
-        Self { store, keys, clock, random, node: None, patience: PATIENCE_DEFAULT }
+        Self {
+            store,
+            keys,
+            clock,
+            random,
+            node: None,
+            patience: PATIENCE_DEFAULT,
+            persistence: None,
+            site: None,
+            operator: String::new(),
+        }
     }
 
     /// The same archive, with the clock and the blocking threads of a node.
@@ -82,6 +99,29 @@ impl Archive {
     #[must_use]
     pub fn with_patience(&self, patience: Duration) -> Self {
         Self { patience, ..self.clone() }
+    }
+
+    /// The same archive, which asks `persistence` before it gives a request up.
+    #[must_use]
+    pub fn with_persistence(self, persistence: Persistence) -> Self {
+        Self { persistence: Some(persistence), ..self }
+    }
+
+    /// The same archive, for a node whose configuration gives this cluster id.
+    #[must_use]
+    pub fn at_site(self, founders: [u8; 16]) -> Self {
+        Self { site: Some(founders), ..self }
+    }
+
+    /// The same archive, whose promotions name this user.
+    #[must_use]
+    pub fn with_operator(self, operator: String) -> Self {
+        Self { operator, ..self }
+    }
+
+    /// Whether the store responds within the patience.
+    pub async fn responds(&self) -> bool {
+        matches!(timeout(self.patience, self.get(&super::record::name(0))).await, Ok(Ok(_)))
     }
 
     /// Refuses a store that would let rival writers overwrite each other.
@@ -148,17 +188,14 @@ impl Archive {
         self.repeat("delete", name, RESPONSE_TIMEOUT, || self.store.delete(name)).await
     }
 
-    pub(super) async fn list(
-        &self,
-        folder: &'static str,
-        after: &str,
-    ) -> Result<impl Stream<Item = Result<String>> + use<>> {
-        use tokio_stream::StreamExt;
-        let names = self.repeat("list", folder, RESPONSE_TIMEOUT, || self.store.list(folder, after)).await?;
-        let failed = move |source| Error::Store { action: "list", name: folder.to_owned(), source };
-        Ok(names
-            .timeout(STALL_TIMEOUT)
-            .map(move |name| name.unwrap_or_else(|late| Err(late.into())).map_err(failed)))
+    /// The first names after `after`. Only an empty page ends a listing, so one that was truncated goes on.
+    pub(super) async fn page(&self, folder: &str, after: &str) -> Result<Vec<String>> {
+        let page = || async {
+            timeout(RESPONSE_TIMEOUT, self.store.list(folder, after)).await??.try_collect().await
+        };
+        let mut names: Vec<String> = self.repeat("list", folder, STALL_TIMEOUT, page).await?;
+        names.retain(|name| **name > *after);
+        Ok(names)
     }
 
     async fn repeat<T, F>(
@@ -180,8 +217,13 @@ impl Archive {
             };
             let is_final =
                 matches!(source.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidInput);
-            if is_final || first_failure.get_or_insert_with(Instant::now).elapsed() + pause > self.patience {
-                return Err(Error::Store { action, name: name.to_owned(), source });
+            let failing = first_failure.get_or_insert_with(Instant::now).elapsed();
+            let error = Error::Store { action, name: name.to_owned(), source };
+            match &self.persistence {
+                _ if is_final => return Err(error),
+                _ if failing + pause <= self.patience => {}
+                Some(persists) if persists(&error, failing).await => {}
+                _ => return Err(error),
             }
             sleep(pause).await;
             pause = PAUSE_MAX.min(2 * pause);

@@ -3,11 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures::StreamExt;
 use prost::Message;
-use tidemark_proto::record::{ArchiveCursor, ArchivePromotion, ArchiveTimeline};
+use tidemark_proto::record::{ArchiveCursor, ArchivePromotion, ArchiveTimeline, StandbyFile};
 use tidemark_state_machine::{
     Fault,
     catalog::archive::{self, ArchiveRow, ArchiveState},
+    command::FEATURE_LEVEL,
 };
 use tidemark_storage::{Batch, Db, Durability, tables};
 use tokio::time::Instant;
@@ -15,9 +17,10 @@ use tokio::time::Instant;
 use super::{
     Archive, Damage, Error, Plan, Replay, Result, Stop, Tip, Wanted,
     record::{self, Record},
+    standby_file::{self, read_standby_file},
 };
 use crate::{
-    Identity,
+    ForceNewReport, Identity,
     backup::{
         Target,
         restore::{begin_anew, short_hash},
@@ -25,17 +28,21 @@ use crate::{
     database::Databases,
     error::StartError,
     identity,
+    machine::read_progress,
     vfs::RealVfs,
 };
 
-/// After this time without a record, the standby checks that the next one has not expired.
-const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// How often the standby finds the end: it may have fallen behind, or its next record may have expired.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Bounds what is replayed again after a crash.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How long indexes are built between two looks at the archive.
 const INDEX_TIME: Duration = Duration::from_millis(250);
+
+/// Stands for the state of a standby that becomes a cluster without a promotion.
+const FORCED: [u8; 16] = [0; 16];
 
 /// What a step has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,8 +63,12 @@ pub struct Standby {
     level_max: u32,
     replay: Option<Replay>,
     databases: Databases,
-    /// When the standby last knew that it was on the archive's chain.
+    /// When the standby last knew that it was on the archive's chain, and the last record then.
     confirmed_at: Option<Instant>,
+    end: u64,
+    current_at: Option<Instant>,
+    file: StandbyFile,
+    written: StandbyFile,
     flushed_at: Instant,
     /// The record at which the chain was last found broken. A second reload would not help.
     reloaded_at: u64,
@@ -76,10 +87,7 @@ impl Standby {
             Err(error) => return Err(error.into()),
         }
         let databases = target.open_databases()?;
-        let cursor = databases.current().get(&tables::archive_cursor_key())?.map(ArchiveCursor::decode);
-        let cursor = cursor.transpose().map_err(|source| Fault::Undecodable { source })?;
-        let replay =
-            cursor.map(|cursor| Replay::resume(databases.current(), cursor, level_max)).transpose()?;
+        let (replay, written) = (resume(&databases, level_max)?, read_standby_file(dir)?.unwrap_or_default());
         let flushed_at = Instant::now();
         Ok(Self {
             archive,
@@ -89,6 +97,10 @@ impl Standby {
             replay,
             databases,
             confirmed_at: None,
+            end: 0,
+            current_at: None,
+            file: StandbyFile { founders: Bytes::copy_from_slice(&founders), ..written.clone() },
+            written,
             flushed_at,
             reloaded_at: 0,
         })
@@ -99,28 +111,102 @@ impl Standby {
         self.replay.as_ref()
     }
 
+    /// The standby has, with its indexes, all that the archive had at this time.
+    pub fn current_at(&self) -> Option<Instant> {
+        self.current_at
+    }
+
+    /// Tells `archive promote`, from the next step on, why the node could not start as a member. Empty: it could.
+    pub fn set_obstacle(&mut self, obstacle: String) {
+        self.file.obstacle = obstacle;
+    }
+
+    /// Makes the state of a stopped standby that of a new cluster, without the archive. It can be repeated after a crash.
+    pub fn force_new(target: &Target) -> Result<ForceNewReport> {
+        let (databases, dir) = (target.open_databases()?, &target.data_dir);
+        let mut replay =
+            resume(&databases, FEATURE_LEVEL)?.ok_or_else(|| StartError::NothingHeld { dir: dir.clone() })?;
+        if replay.cursor.promoted.is_empty() {
+            replay.finish_scrub(&databases, false)?;
+            let highest_event_id = read_standby_file(dir)?.unwrap_or_default().highest_event_id;
+            let batch = begin_anew(&*replay.db, target, &replay.cursor.cluster_id, highest_event_id)?.batch;
+            replay.cursor.promoted = Bytes::copy_from_slice(&FORCED);
+            commit_cursor(&replay, batch, Durability::Flushed)?;
+        } else if replay.cursor.promoted != FORCED[..] {
+            return Err(Error::Refused("this standby is promoted already: start it".to_owned()));
+        }
+        let last_event_id = read_progress(&*replay.db)?.last_event_id;
+        Ok(ForceNewReport {
+            identity: target.found(FORCED)?,
+            applied_index: replay.progress().index(),
+            last_event_id,
+        })
+    }
+
     /// It can be repeated after any error except those of the state and the directory.
     pub async fn step(&mut self) -> Result<Step> {
-        let Some(cursor) = self.replay.as_ref().map(|replay| replay.cursor.clone()) else {
-            return self.recover(&self.archive.tip(0).await?, None).await;
-        };
-        if let Ok(state) = cursor.promoted[..].try_into() {
-            self.target.found(state)?;
-            return Ok(Step::Promoted);
+        self.write_file()?;
+        let step = self.advance().await;
+        self.write_file().and(step)
+    }
+
+    fn write_file(&mut self) -> Result<()> {
+        self.file.cursor = self.replay.as_ref().map(|replay| replay.cursor.clone());
+        if self.file != self.written {
+            standby_file::write(&self.target.data_dir, &self.file)?;
+            self.written = self.file.clone();
         }
-        let is_confirmed = self.confirmed_at.is_some_and(|at| at.elapsed() < SILENCE_MAX);
-        // The end is found first, so a record before it that is then missing is not merely late.
-        let tip = if is_confirmed { None } else { Some(self.archive.tip(cursor.record).await) };
-        let next = self.archive.record(cursor.record + 1).await;
-        let obstacle = match next.and_then(|record| self.follow(&record)) {
-            Ok(true) => return self.keep_up(Duration::ZERO).map(|_| Step::Advanced),
-            Ok(false) => None,
-            Err(error @ Error::Object { .. }) => Some(error),
-            Err(error) => return Err(error),
+        Ok(())
+    }
+
+    async fn survey(&mut self, recent: u64) -> Result<Tip> {
+        let tip = self.archive.tip(recent.max(self.end)).await?;
+        self.end = tip.record.number;
+        self.file.highest_event_id = self.file.highest_event_id.max(tip.record().highest_event_id);
+        if !tip.has_timeline(self.file.first_token) {
+            let own =
+                self.file.cursor.as_ref().map(|cursor| cursor.token).filter(|token| tip.has_timeline(*token));
+            self.file.first_token = own.unwrap_or(tip.timeline().token);
+        }
+        self.write_file().map(|()| tip)
+    }
+
+    async fn advance(&mut self) -> Result<Step> {
+        let Some(cursor) = self.replay.as_ref().map(|replay| replay.cursor.clone()) else {
+            let tip = self.survey(0).await?;
+            return self.recover(&tip, None).await;
         };
+        match cursor.promoted[..].try_into() {
+            Ok(FORCED) => return Err(StartError::HalfForced { dir: self.target.data_dir.clone() }.into()),
+            Ok(state) => return Ok(self.target.found(state).map(|_| Step::Promoted)?),
+            Err(_) => {}
+        }
+        let is_confirmed = self.confirmed_at.is_some_and(|at| at.elapsed() < SURVEY_INTERVAL);
+        // The end is found first, so a record before it that is then missing is not merely late.
+        let tip = if is_confirmed { None } else { Some(self.survey(cursor.record).await) };
+        let (archive, began, mut has_advanced) = (self.archive.clone(), Instant::now(), false);
+        let mut records = archive.records(cursor.record + 1..=self.end.max(cursor.record + 1));
+        let obstacle = loop {
+            let Some(next) = records.next().await else { break None };
+            match next.and_then(|record| self.follow(&record)) {
+                Ok(true) => has_advanced = true,
+                Ok(false) => break None,
+                Err(error @ Error::Object { .. }) => break Some(error),
+                Err(error) => return Err(error),
+            }
+            self.confirmed_at = if matches!(tip, Some(Ok(_))) { Some(began) } else { self.confirmed_at };
+            self.keep_up(Duration::ZERO)?;
+            if began.elapsed() >= SURVEY_INTERVAL {
+                break None;
+            }
+        };
+        drop(records);
+        if has_advanced {
+            return Ok(Step::Advanced);
+        }
         let is_missing = matches!(obstacle, Some(Error::Object { damage: Damage::Missing, .. }));
         match tip.transpose()? {
-            None if is_missing => self.keep_up(INDEX_TIME),
+            None if is_missing && cursor.record >= self.end => self.keep_up(INDEX_TIME),
             None => {
                 self.confirmed_at = None;
                 Ok(Step::Advanced)
@@ -145,7 +231,7 @@ impl Standby {
         }
         replay.apply(record, Stop::Latest)?;
         commit_cursor(replay, Batch::new(), Durability::Buffered)?;
-        self.confirmed_at = Some(Instant::now());
+        self.file.highest_event_id = self.file.highest_event_id.max(record.content.highest_event_id);
         Ok(true)
     }
 
@@ -161,34 +247,42 @@ impl Standby {
             replay.db.flush()?;
             self.flushed_at = Instant::now();
         }
+        if replay.backfill.is_none() && replay.cursor.record >= self.end {
+            self.current_at = self.current_at.max(self.confirmed_at);
+        }
         Ok(if replay.backfill.is_some() { Step::Advanced } else { Step::Idle })
     }
 
     /// Goes on where no record leads: by a promotion, or with a base.
     async fn recover(&mut self, tip: &Tip, obstacle: Option<Error>) -> Result<Step> {
         let cursor = self.replay.as_ref().map(|replay| &replay.cursor);
-        let cursor =
-            cursor.filter(|cursor| tip.manifest.timelines.iter().any(|known| known.token == cursor.token));
+        let cursor = cursor.filter(|cursor| tip.has_timeline(cursor.token));
         let newest = tip.timeline();
-        if let Some(promotion) =
-            newest.promotion.as_ref().filter(|promotion| promotion.founders == self.founders[..])
+        let promotion = newest.promotion.as_ref().filter(|promotion| promotion.founders == self.founders[..]);
+        // An earlier directory of this node may have founded that cluster, and a promotion founds it only once.
+        if let Some(promotion) = promotion.filter(|_| newest.token != self.file.first_token)
+            && cursor.is_none_or(|cursor| cursor.timeline < newest.id)
         {
-            if cursor.map_or(tip.base().is_none(), |cursor| cursor.timeline < newest.id) {
-                let is_of_archive = cursor.is_some();
-                return self.promote(&newest, promotion, is_of_archive).await;
-            } else if cursor.is_none() {
-                tracing::warn!(
-                    "this site was promoted earlier; to join its cluster, start an empty node without --standby"
-                );
-            }
+            let is_of_archive = cursor.is_some();
+            return self.promote(&newest, promotion, is_of_archive).await;
         }
+        let late = promotion.map(|_| {
+            format!(
+                "this site was promoted before this directory followed the archive. To join its cluster, start an empty node with \
+                 --rejoin and without --standby. If that cluster is lost or never began, promote again with --timeline {}",
+                newest.id
+            )
+        });
+        late.iter().filter(|_| cursor.is_none()).for_each(|late| tracing::warn!("{late}"));
         let is_broken = matches!(obstacle, Some(Error::Object { damage: Damage::Chain, .. }));
         let at = cursor.map_or(0, |cursor| cursor.record);
         let base =
             tip.manifest.bases.last().filter(|base| base.record > at || is_broken && self.reloaded_at != at);
         let Some(base) = base else {
             return Err(obstacle.unwrap_or_else(|| {
-                Error::Refused(format!("timeline {} needs a new base first", newest.id))
+                Error::Refused(
+                    late.unwrap_or_else(|| format!("timeline {} needs a new base first", newest.id)),
+                )
             }));
         };
         tracing::info!(timeline = base.timeline, base = base.record, "the standby loads a base");
@@ -209,7 +303,7 @@ impl Standby {
         let replay = plan.run_at_level(Arc::clone(&fresh.db) as Arc<dyn Db>, self.level_max, &drop).await?;
         commit_cursor(&replay, Batch::new(), Durability::Flushed)?;
         self.databases.switch(fresh)?;
-        self.replay = Some(replay);
+        (self.replay, self.confirmed_at, self.current_at) = (Some(replay), None, None);
         self.databases.destroy_replaced()?;
         Ok(())
     }
@@ -254,6 +348,12 @@ impl Standby {
         tracing::info!(timeline = timeline.id, "this standby is promoted");
         Ok(Step::Advanced)
     }
+}
+
+fn resume(databases: &Databases, level_max: u32) -> Result<Option<Replay>> {
+    let cursor = databases.current().get(&tables::archive_cursor_key())?.map(ArchiveCursor::decode);
+    let cursor = cursor.transpose().map_err(|source| Fault::Undecodable { source })?;
+    cursor.map(|cursor| Replay::resume(databases.current(), cursor, level_max)).transpose()
 }
 
 fn commit_cursor(replay: &Replay, mut batch: Batch, durability: Durability) -> Result<()> {

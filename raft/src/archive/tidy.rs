@@ -21,7 +21,7 @@ impl Archive {
             .flat_map(|base| (1..=base.parts).map(|part| (base.record, base::part_name(base, part))));
         let needed_parts = BTreeSet::from_iter(parts);
         let mut missing = needed_parts.clone();
-        let retired = self.list(base::FOLDER, "").await?.try_filter(|name| {
+        let retired = self.list(base::FOLDER, 0, tip.record.number).try_filter(|name| {
             let Some((number, _)) = record::split_name(base::FOLDER, name) else { return ready(false) };
             let part = (number, name.clone());
             missing.remove(&part);
@@ -37,7 +37,7 @@ impl Archive {
         let first = if seeded!(DeletesUnretired) { newest_base + 1 } else { manifest.first_record };
         let fences = BTreeSet::from_iter(manifest.timelines.iter().map(|timeline| timeline.first_record));
         let mut are_there = vec![false; (tip.record.number + 1 - first) as usize];
-        let retired = self.list(record::FOLDER, "").await?.try_filter(|name| {
+        let retired = self.list(record::FOLDER, 0, tip.record.number).try_filter(|name| {
             let Some((number, rest)) = record::split_name(record::FOLDER, name) else { return ready(false) };
             if let Some(is_there) = number.checked_sub(first).and_then(|at| are_there.get_mut(at as usize)) {
                 *is_there |= rest.is_empty();

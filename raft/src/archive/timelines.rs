@@ -1,7 +1,10 @@
 //! Begins timelines, and decides which cluster may write.
 
 use bytes::Bytes;
-use tidemark_proto::record::{ArchiveManifest, ArchivePromotion, ArchiveRecord, ArchiveRow, ArchiveTimeline};
+use tidemark_proto::{
+    record::{ArchiveManifest, ArchivePromotion, ArchiveRecord, ArchiveRow, ArchiveTimeline},
+    text::{archive as text, times::moment},
+};
 
 use super::{Archive, Error, Result, Tip};
 
@@ -20,7 +23,53 @@ pub struct Policy {
 impl Archive {
     /// Ends the timeline of `tip`, if there is one, and begins one for a running cluster.
     pub async fn take_over(&self, tip: Tip, cluster_identity: &str, policy: Policy) -> Result<Tip> {
-        self.begin_timeline(tip, cluster_identity, policy, &|_| Ok(None)).await
+        self.take_over_if(tip, cluster_identity, policy, &|_| Ok(())).await
+    }
+
+    /// The same. `accept` may refuse the point at which the timeline really ends.
+    pub async fn take_over_if(
+        &self,
+        tip: Tip,
+        cluster_identity: &str,
+        policy: Policy,
+        accept: &(dyn Fn(&Tip) -> Result<()> + Sync),
+    ) -> Result<Tip> {
+        self.begin_timeline(tip, cluster_identity, policy, &|tip| accept(tip).map(|()| None)).await
+    }
+
+    /// The end of the archive, or an earlier record that shows the cluster to be superseded. The next timeline begins right after
+    /// the cluster's last record, so that takes three requests, however long it is.
+    pub async fn tip_for(&self, cluster_identity: &str, row: &ArchiveRow) -> Result<Tip> {
+        let reported = row.report.as_ref().map_or(0, |report| report.record);
+        if let Some(number) = self.highest_on_page(reported + 1).await?
+            && let Ok(record) = self.record(number).await
+            && record.content.timeline > row.timeline
+            && let Ok(tip) = self.tip_at(record).await
+            && matches!(tip.check_owner(cluster_identity, row), Err(Error::Superseded(_)))
+        {
+            return Ok(tip);
+        }
+        self.tip(reported).await
+    }
+
+    /// For an end that cannot be read: its number, unless this cluster has certainly written it.
+    pub async fn unexplained(&self, cluster_identity: &str, reported: u64) -> Result<Option<u64>> {
+        let last = self.last_number(reported).await?;
+        let is_own = last <= reported
+            || self
+                .record(last)
+                .await
+                .is_ok_and(|record| record.content.cluster_identity == cluster_identity);
+        Ok((!is_own).then_some(last))
+    }
+
+    /// Whether a cluster with the configuration of [this site](Self::at_site) has written `timeline`, or was promoted to it.
+    pub fn is_of_site(&self, timeline: &ArchiveTimeline) -> bool {
+        let mut sites =
+            timeline.sites.iter().chain(timeline.promotion.as_ref().map(|promotion| &promotion.founders));
+        self.site.is_some_and(|own| {
+            sites.any(|site| site[..] == own) || timeline.cluster_identity.starts_with(&hex::encode(own))
+        })
     }
 
     /// Ends the timeline of `tip`, and begins one for the standbys whose configuration gives the cluster id `founders`.
@@ -32,7 +81,14 @@ impl Archive {
         accept: &(dyn Fn(&Tip) -> Result<()> + Sync),
     ) -> Result<Tip> {
         let ArchiveManifest { keep_ms, base_every_ms, .. } = tip.manifest;
-        let promotion = |tip: &Tip| accept(tip).and_then(|()| tip.promotion(founders)).map(Some);
+        let promotion = |tip: &Tip| {
+            accept(tip)?;
+            Ok(Some(ArchivePromotion {
+                at_ms: self.clock.wall_ms(),
+                by: self.operator.clone(),
+                ..tip.promotion(founders)?
+            }))
+        };
         self.begin_timeline(tip, "", Policy { keep_ms, base_every_ms }, &promotion).await
     }
 
@@ -54,6 +110,7 @@ impl Archive {
                 first_record: tip.record.number + 1,
                 cluster_identity: cluster_identity.to_owned(),
                 promotion: promotion(&tip)?,
+                sites: self.site.iter().map(|site| Bytes::copy_from_slice(site)).collect(),
             });
             let first = ArchiveRecord {
                 timeline: ended.id + 1,
@@ -99,6 +156,7 @@ impl Tip {
             highest_event_id: self.record().highest_event_id,
             keep_ms: self.manifest.keep_ms,
             base_every_ms: self.manifest.base_every_ms,
+            ..ArchivePromotion::default()
         })
     }
 
@@ -123,9 +181,11 @@ impl Tip {
     /// The error for a cluster that does not own the archive.
     pub fn foreign(&self) -> Error {
         Error::Refused(format!(
-            "timeline {} of the archive belongs to another cluster: choose an empty prefix, or supersede that cluster with \
-             `tidemark archive start --take-over`",
-            self.timeline().id
+            "timeline {} of the archive belongs to another cluster: choose an empty prefix. Only if this cluster replaces \
+             that one, run `tidemark archive start --take-over`, which stops all nodes of {}; it last wrote at {}",
+            self.timeline().id,
+            text::owner(&self.timeline()),
+            moment(self.record().written_at_ms)
         ))
     }
 }

@@ -1,9 +1,6 @@
 //! The end of the archive: its newest record and manifest, and what they say can be restored.
 
-use std::future::ready;
-
 use bytes::Bytes;
-use futures::TryStreamExt;
 use prost::Message;
 use tidemark_proto::{
     record::{
@@ -14,12 +11,18 @@ use tidemark_proto::{
 };
 
 use super::{
-    Archive, Damage, Error, Result, base,
+    Archive, Damage, Error, Result,
     record::{self, Record},
 };
 
 /// How many damaged records and manifests a reader passes on its way back from the end.
 const DAMAGED_MAX: usize = 64;
+
+/// A cluster that takes the archive over may be older than all bases.
+const EXPIRED_ERASURES_MAX: usize = 1_000;
+
+/// How late a base may be, beyond twice its interval, without a jump of the clock being assumed.
+const LATE_MS: u64 = 60_000;
 
 /// The newest record, and the manifest that it names. The default is that of an empty archive.
 #[derive(Clone, Debug, Default)]
@@ -71,7 +74,7 @@ impl Archive {
         Err(damage)
     }
 
-    async fn tip_at(&self, mut record: Record) -> Result<Tip> {
+    pub(super) async fn tip_at(&self, mut record: Record) -> Result<Tip> {
         let (number, timeline) = (record.content.manifest_number, record.content.timeline);
         let manifest = match record.content.manifest.take() {
             None => self.record(number).await?.content.manifest,
@@ -80,29 +83,6 @@ impl Archive {
         let manifest =
             manifest.filter(|manifest| manifest.timelines.last().is_some_and(|newest| newest.id == timeline));
         Ok(Tip { record, manifest: manifest.ok_or_else(|| Damage::Chain.of(record::name(number)))? })
-    }
-
-    async fn last_number(&self, recent: u64) -> Result<u64> {
-        let mut last = if recent > 0 { self.highest(record::FOLDER, recent).await? } else { None };
-        if last.is_none()
-            && let Some(base) = self.highest(base::FOLDER, 0).await?
-        {
-            last = self.highest(record::FOLDER, base).await?;
-        }
-        if last.is_none() {
-            last = self.highest(record::FOLDER, 0).await?;
-        }
-        last.ok_or(Error::Empty)
-    }
-
-    async fn highest(&self, folder: &'static str, from: u64) -> Result<Option<u64>> {
-        let names = self.list(folder, &format!("{folder}/{:020}", from.saturating_sub(1))).await?;
-        let highest = names.try_fold(None, |highest, name| {
-            let found = record::split_name(folder, &name)
-                .filter(|(_, rest)| rest.is_empty() || folder == base::FOLDER);
-            ready(Ok(highest.max(found.map(|(number, _)| number))))
-        });
-        highest.await
     }
 
     /// Creates the record after `tip`, and moves `tip` to it.
@@ -117,8 +97,9 @@ impl Archive {
         if let Some(manifest) = &mut content.manifest {
             content.manifest_number = number;
             manifest.erasures.append(&mut content.erasures);
-            let oldest_ms = manifest.bases.first().map_or(0, |base| base.clock_ms);
-            manifest.erasures.retain(|erasure| erasure.at_ms >= oldest_ms);
+            let oldest_ms = oldest_ms(manifest).unwrap_or(0);
+            let expired = manifest.erasures.iter().take_while(|erasure| erasure.at_ms < oldest_ms).count();
+            manifest.erasures.drain(..expired.saturating_sub(EXPIRED_ERASURES_MAX));
         }
         let copy = content.clone();
         let seal = self.write(&record::name(number), move || copy.encode_to_vec()).await?;
@@ -144,6 +125,11 @@ impl Tip {
     /// The newest timeline.
     pub fn timeline(&self) -> ArchiveTimeline {
         self.manifest.timelines.last().cloned().unwrap_or_default()
+    }
+
+    /// Whether one of its timelines has this token.
+    pub fn has_timeline(&self, token: u64) -> bool {
+        self.manifest.timelines.iter().any(|known| known.token == token)
     }
 
     /// The newest base of the newest timeline.
@@ -198,7 +184,12 @@ impl Tip {
         lost.map(|window| ArchiveWindow { to_ms: window.to_ms.min(oldest_ms), ..window }).collect()
     }
 
-    /// The erasures since the oldest base. One that has begun and finished may be there twice.
+    /// The earliest time of a base. After a wrong clock, that need not be the first base.
+    pub fn oldest_ms(&self) -> Option<u64> {
+        oldest_ms(&self.manifest)
+    }
+
+    /// The erasures since the oldest base, and the latest before it. One that has begun and finished may be there twice.
     pub fn erasures(&self) -> impl Iterator<Item = &ArchivedErasure> {
         self.manifest.erasures.iter().chain(&self.record().erasures)
     }
@@ -243,10 +234,36 @@ impl Tip {
     }
 }
 
+fn oldest_ms(manifest: &ArchiveManifest) -> Option<u64> {
+    manifest.bases.iter().map(|base| base.clock_ms).min()
+}
+
+/// Retires by the manifest's policy. The age of a base is the sum of the intervals after it. One that runs backwards counts as
+/// nothing, and one that is far too long as an ordinary one. So a wrong clock neither deletes young bases nor keeps old ones.
+pub(super) fn expire(manifest: &mut ArchiveManifest, now_ms: u64) {
+    let ArchiveManifest { keep_ms, base_every_ms, .. } = *manifest;
+    let plausible_ms = (2 * base_every_ms + LATE_MS).max(keep_ms / 2);
+    let (mut age_ms, mut later_ms) = (0, now_ms);
+    let newest_old = manifest.bases.iter().rposition(|base| {
+        // Time that a restore has taken back, or that lies ahead, counts once.
+        let interval_ms = later_ms.saturating_sub(base.clock_ms);
+        later_ms = later_ms.min(base.clock_ms);
+        age_ms += if interval_ms > plausible_ms { base_every_ms } else { interval_ms };
+        age_ms >= keep_ms
+    });
+    retire_first(manifest, newest_old.unwrap_or(0));
+}
+
 /// Keeps the newest base that is not later than `keep_from_ms`, and everything after it.
 pub(super) fn retire(manifest: &mut ArchiveManifest, keep_from_ms: u64) {
-    let old = manifest.bases.iter().take_while(|base| base.clock_ms <= keep_from_ms).count();
-    manifest.bases.drain(..old.saturating_sub(1));
+    retire_first(
+        manifest,
+        manifest.bases.iter().rposition(|base| base.clock_ms <= keep_from_ms).unwrap_or(0),
+    );
+}
+
+fn retire_first(manifest: &mut ArchiveManifest, bases: usize) {
+    manifest.bases.drain(..bases);
     if let Some(oldest) = manifest.bases.first() {
         manifest.first_record = oldest.record + 1;
         manifest.breaks.retain(|end| end.record >= oldest.record);

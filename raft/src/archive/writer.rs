@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::{
     Archive, Damage, Error, GROUP, Result, Tip,
     record::{self, OBJECT_BYTES},
-    tip::retire,
+    tip::expire,
 };
 use crate::{
     Handle,
@@ -20,6 +20,9 @@ use crate::{
 
 /// A record with more erasures becomes a manifest, so that its successors need not repeat them.
 const ERASURES_MAX: usize = 32;
+
+/// Members that have joined each have a configuration of their own.
+const SITES_MAX: usize = 16;
 
 /// The archive's writer, under one epoch of the lease.
 pub struct Writer {
@@ -68,7 +71,7 @@ impl Tip {
         if differs || *index > raft.progress().borrow().index() {
             return Err(Error::Refused(format!(
                 "entry {index} of the archive is not in this cluster's log, so its disks were copied or rolled back: choose an empty \
-                 prefix, or run `tidemark archive start --take-over`"
+                 prefix, or run `tidemark archive start --take-over`, which stops the archiving of the original cluster: stop its nodes first"
             )));
         }
         Ok(())
@@ -92,6 +95,8 @@ impl Writer {
         }
         if let Some(own) = manifest.timelines.last_mut() {
             own.cluster_identity.clone_from(&cluster_identity);
+            let site = archive.site.map(|site| Bytes::copy_from_slice(&site));
+            own.sites.extend(site.filter(|site| own.sites.len() < SITES_MAX && !own.sites.contains(site)));
         }
         let mut catalog_changes = raft.catalog_changes();
         catalog_changes.mark_changed();
@@ -223,7 +228,7 @@ impl Writer {
         (manifest.keep_ms, manifest.base_every_ms) = (row.keep_ms, row.base_every_ms);
         // One wrong clock must not delete restore points.
         let now_ms = self.archive.clock.wall_ms().min(self.raft.progress().borrow().clock_ms);
-        retire(&mut manifest, now_ms.saturating_sub(row.keep_ms));
+        expire(&mut manifest, now_ms);
         manifest
     }
 
@@ -252,10 +257,12 @@ impl Writer {
 
     /// They come from the state, so the archive knows of an erasure even if its entries are late or fall into a gap.
     async fn unlisted_erasures(&self) -> Result<Vec<ArchivedErasure>> {
-        let Some(oldest) = self.tip.manifest.bases.first().or(self.unfinished.as_ref()) else {
+        let Some(since_ms) =
+            self.tip.oldest_ms().into_iter().chain(self.unfinished.as_ref().map(|base| base.clock_ms)).min()
+        else {
             return Ok(Vec::new());
         };
-        let (db, since_ms, timeline) = (self.raft.database(), oldest.clock_ms, self.tip.record().timeline);
+        let (db, timeline) = (self.raft.database(), self.tip.record().timeline);
         let listed =
             BTreeSet::from_iter(self.tip.erasures().map(|erasure| (erasure.at_ms, erasure.event_id)));
         let reading = self.archive.compute(move || {

@@ -117,6 +117,7 @@ def damage(drill: Drill) -> None:
     drill.key_file.unlink()
     drill.new_key(drill.key_file)
     site.restore_fails(saying=drill.key_id)
+    primary.launch("--archive-superseded=serve")
     primary.start().put()
     until("the node names the missing key", lambda: drill.key_id in str(primary.info()))
     replace_file(drill.key_file, f"{drill.key}0\n")

@@ -8,6 +8,7 @@ use std::{
 use parking_lot::Mutex;
 use tidemark_proto::{record::TokenRow, text::health::CERTIFICATE_NOTICE_MS};
 use tidemark_raft::network::tls::ClientCertificate;
+use tidemark_raft::network::tls::{Certificates, ServerCertificate};
 use tokio::sync::Notify;
 
 use super::AccessControl;
@@ -39,6 +40,20 @@ impl ClientCertificates {
     }
 }
 
+/// When the first certificate in each file expires, by setting.
+pub(crate) fn certificate_expiries_ms(
+    for_clients: Option<&ServerCertificate>,
+    for_members: Option<&Certificates>,
+) -> impl Iterator<Item = (&'static str, u64)> + use<> {
+    let all = [
+        ("tls.certificate", for_clients.and_then(ServerCertificate::expires_at_ms)),
+        ("tls.client_ca", for_clients.and_then(ServerCertificate::client_authority_expires_at_ms)),
+        ("peer_tls.certificate", for_members.and_then(Certificates::expires_at_ms)),
+        ("peer_tls.ca", for_members.and_then(Certificates::authority_expires_at_ms)),
+    ];
+    all.into_iter().filter_map(|(setting, at_ms)| Some((setting, at_ms?)))
+}
+
 impl AccessControl {
     /// Among those that were presented to this node within a day.
     pub(crate) fn next_client_certificate_to_expire(&self) -> Option<(u64, String)> {
@@ -53,15 +68,7 @@ impl AccessControl {
 
     /// The first expiry in each configured file, by the name of its setting.
     pub(crate) fn certificate_expiries_ms(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let (for_clients, for_members) =
-            (self.options.certificate.as_ref(), self.options.peer_certificates.as_ref());
-        let all = [
-            ("tls.certificate", self.certificate_expires_at_ms()),
-            ("tls.client_ca", for_clients.and_then(|files| files.client_authority_expires_at_ms())),
-            ("peer_tls.certificate", self.peer_certificate_expires_at_ms()),
-            ("peer_tls.ca", for_members.and_then(|files| files.authority_expires_at_ms())),
-        ];
-        all.into_iter().filter_map(|(setting, at_ms)| Some((setting, at_ms?)))
+        certificate_expiries_ms(self.options.certificate.as_ref(), self.options.peer_certificates.as_ref())
     }
 
     /// Sessions and tokens that were issued for less than the notice are left out: they are meant to expire.

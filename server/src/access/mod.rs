@@ -47,6 +47,7 @@ use self::{
 };
 use crate::{catalog::Catalog, reads::StateReader, telemetry::durations::Label, write_path::Router};
 
+pub(crate) use self::expiry::certificate_expiries_ms;
 pub(crate) use authorization::{Pass, author};
 pub use credentials::AdminToken;
 pub(crate) use gate::{Admitted, Gate};

@@ -1,19 +1,26 @@
 //! What the holder of the lease `archive` does, and when: it ships records, takes bases and deletes what has expired.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use futures::future::try_join3;
 use parking_lot::Mutex;
 use tidemark_proto::record::{ArchiveProgress, ArchiveReport};
-use tidemark_raft::archive::{Archive, Error, Shipped, Tip, Writer};
+use tidemark_raft::archive::{Archive, Error, Persistence, Shipped, Tip, Writer};
 use tidemark_state_machine::catalog::archive::{ArchiveRow, ArchiveState};
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{Archiver, REPORT_INTERVAL, STEP_TIMEOUT};
-use crate::lease_holder::HeldLease;
+use super::{Archiver, REPORT_INTERVAL, STEP_TIMEOUT, reported};
+use crate::{lease_holder::HeldLease, scrub::describe_others};
 
 const RECORD_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_RECORD_INTERVAL: Duration = Duration::from_secs(60);
@@ -23,6 +30,10 @@ const TIDY_AGAIN: Duration = Duration::from_secs(60);
 
 /// After failing for this long, the holder lets another voter try.
 const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Another voter would begin a base again. So the holder of an unfinished one tries for the first time in any case, and for the
+/// second one while the others fail too. It holds a view of the database meanwhile.
+const BASE_PATIENCE: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(3_600)];
 
 const WINDOWS_MAX: usize = 32;
 
@@ -36,9 +47,14 @@ pub(super) async fn run(archiver: Arc<Archiver>, lease: HeldLease) {
 }
 
 /// Returns without an error if another member should write.
-async fn write(archiver: &Archiver, lease: &HeldLease, row: &ArchiveRow) -> Result<(), Error> {
-    let (archive, epoch) = (archiver.archive()?.with_patience(PATIENCE), lease.epoch().get());
+async fn write(archiver: &Arc<Archiver>, lease: &HeldLease, row: &ArchiveRow) -> Result<(), Error> {
+    let epoch = lease.epoch().get();
     loop {
+        let writes_base = Arc::<AtomicBool>::default();
+        let archive = archiver
+            .archive()?
+            .with_patience(PATIENCE)
+            .with_persistence(persistence(Arc::clone(archiver), Arc::clone(&writes_base)));
         let row = ArchiveRow { token: row.token, ..archiver.row() };
         let tip = archiver.survey(&row).await?;
         let is_current = archiver.raft.read_barrier(Instant::now() + STEP_TIMEOUT).await.is_ok();
@@ -48,7 +64,7 @@ async fn write(archiver: &Archiver, lease: &HeldLease, row: &ArchiveRow) -> Resu
         if !is_current || tip.record().epoch > epoch || !archiver.may_continue(&tip).await {
             return Ok(());
         }
-        if row.report.as_ref().is_some_and(|report| report.record > tip.report().record) {
+        if reported(&row) > tip.report().record {
             tracing::warn!("the newest records have vanished from the archive, and are written again");
         }
         let written = async {
@@ -57,15 +73,38 @@ async fn write(archiver: &Archiver, lease: &HeldLease, row: &ArchiveRow) -> Resu
                     .await?;
             let known = Known { report: row.report.unwrap_or_default(), ..Known::default() };
             let (writer, known, archive) = (writer.into(), known.into(), &archive);
-            let duty =
-                Duty { archiver, archive, lease, token: row.token, writer, known, news: Notify::new() };
-            try_join3(duty.ship(), duty.take_bases(), duty.tidy()).await
+            let duty = Duty {
+                archiver,
+                archive,
+                lease,
+                token: row.token,
+                writer,
+                writes_base,
+                known,
+                news: Notify::new(),
+            };
+            let ended = try_join3(duty.ship(), duty.take_bases(), duty.tidy()).await;
+            duty.report_last_record().await;
+            ended
         };
         match written.await {
             Err(Error::Overtaken) => {}
             Err(error) => return Err(error),
         }
     }
+}
+
+fn persistence(archiver: Arc<Archiver>, writes_base: Arc<AtomicBool>) -> Persistence {
+    Arc::new(move |error, failing| {
+        archiver.note(Some(error));
+        let (raft, writes_base, [always, alone]) =
+            (archiver.raft.clone(), writes_base.load(Relaxed), BASE_PATIENCE);
+        let others_fail = async move {
+            let others = describe_others(&raft, |member| member.voter).await;
+            others.iter().all(|(_, other)| !other.archive_configured || !other.archive_problem.is_empty())
+        };
+        Box::pin(async move { writes_base && (failing < always || failing < alone && others_fail.await) })
+    })
 }
 
 fn awaits_flush(row: &ArchiveRow) -> bool {
@@ -78,6 +117,7 @@ struct Duty<'a> {
     lease: &'a HeldLease,
     token: u64,
     writer: tokio::sync::Mutex<Writer>,
+    writes_base: Arc<AtomicBool>,
     known: Mutex<Known>,
     /// There is something that the members should learn at once.
     news: Notify,
@@ -123,11 +163,7 @@ impl Duty<'_> {
             let report = self.report(&writer, shipped, now_ms);
             drop(writer);
             if reports {
-                let fence = Some(self.lease.fence().to_record());
-                let progress =
-                    ArchiveProgress { fence, token: self.token, report: Some(report), wanted_index: 0 };
-                let is_sent = self.archiver.submit(progress, Instant::now() + RECORD_INTERVAL).await.is_ok();
-                report_at = if is_sent { began + REPORT_INTERVAL } else { began };
+                report_at = if self.submit(report).await { began + REPORT_INTERVAL } else { began };
             }
             if shipped != Shipped::Part {
                 tokio::select! {
@@ -137,6 +173,25 @@ impl Duty<'_> {
                     () = sleep_until(began + RECORD_INTERVAL) => {}
                 }
             }
+        }
+    }
+
+    async fn submit(&self, report: ArchiveReport) -> bool {
+        let fence = Some(self.lease.fence().to_record());
+        let progress = ArchiveProgress { fence, token: self.token, report: Some(report), wanted_index: 0 };
+        self.archiver.submit(progress, Instant::now() + RECORD_INTERVAL).await.is_ok()
+    }
+
+    /// If the key is lost, the members must still know that these records are their own. This releases no log.
+    async fn report_last_record(&self) {
+        let record = self.writer.lock().await.tip().report().record;
+        let report = self
+            .archiver
+            .row()
+            .report
+            .unwrap_or(ArchiveReport { needs_base: true, ..ArchiveReport::default() });
+        if record > report.record {
+            self.submit(ArchiveReport { record, ..report }).await;
         }
     }
 
@@ -178,8 +233,10 @@ impl Duty<'_> {
         let Some(base) = writer.begin_base(!is_due).await? else { return Ok(()) };
         drop(writer);
         self.news.notify_one();
+        self.writes_base.store(true, Relaxed);
         let (scrub, parts) = (base.scrub, base.write(raft, self.archive).await?);
         self.writer.lock().await.finish_base(parts, scrub).await?;
+        self.writes_base.store(false, Relaxed);
         self.known.lock().wants_base = false;
         tracing::info!(parts, "the archive has a new base");
         self.news.notify_one();
@@ -213,7 +270,7 @@ impl Duty<'_> {
         self.news.notify_one();
         let Ok(missing) = tidied.map_err(|error| known.problem = Some(error)) else { return };
         known.report.scrubbed = tip.manifest().scrubbed;
-        known.report.deleted_to_ms = tip.manifest().bases.first().map_or(0, |oldest| oldest.clock_ms);
+        known.report.deleted_to_ms = tip.oldest_ms().unwrap_or(0);
         known.wants_base = matches!(missing, Some((_, true)));
         known.problem = missing.map(|(error, _)| error);
     }

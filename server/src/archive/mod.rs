@@ -1,6 +1,8 @@
 //! Decides when this node writes the archive, and notices when another cluster has taken it over.
 
+mod audit;
 mod duty;
+mod fence;
 mod policy;
 
 use std::{
@@ -9,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{FutureExt, future::join};
+use futures::{FutureExt, future::join3};
 use parking_lot::Mutex;
 use tidemark_proto::{
     ApiError,
@@ -26,8 +28,10 @@ use tidemark_state_machine::{
     catalog::archive::{ArchiveEvent, ArchiveRow, ArchiveState, pending_scrub},
     command::CommitPositions,
 };
-use tokio::time::{Instant, sleep, timeout};
-use tokio_util::sync::CancellationToken;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 use crate::{
     backup_views::Backups,
@@ -65,8 +69,13 @@ pub(crate) struct Own {
     problem: Mutex<String>,
     /// Present while this node writes.
     report: Mutex<Option<ArchiveReport>>,
-    /// The archive says that the cluster is superseded, and there is no quorum to record that.
-    superseded: CancellationToken,
+    /// Why the node must exit, unless the replicated state says that.
+    exit: watch::Sender<Option<String>>,
+}
+
+/// The last record that the cluster is known to have written.
+fn reported(row: &ArchiveRow) -> u64 {
+    row.report.as_ref().map_or(0, |report| report.record)
 }
 
 impl Archiver {
@@ -79,7 +88,7 @@ impl Archiver {
         self.environment.executor.spawn(Box::pin(async move {
             let able = || Arc::clone(&this).wait_for_turn(leases.clone(), name.clone()).boxed();
             let duty = |lease| duty::run(Arc::clone(&this), lease).boxed();
-            join(leases.hold(name.clone(), able, duty), this.keep_checking()).await;
+            join3(leases.hold(name.clone(), able, duty), this.keep_checking(), this.audit_promotion()).await;
         }));
     }
 
@@ -129,29 +138,6 @@ impl Archiver {
         })
     }
 
-    /// Asks the archive, for at most `patience`.
-    pub(crate) async fn is_superseded(&self, patience: Duration) -> bool {
-        if self.row().state() == ArchiveState::Started {
-            let _ = timeout(patience, self.survey(&self.row())).await;
-        }
-        self.row().state() == ArchiveState::Superseded || self.own.superseded.is_cancelled()
-    }
-
-    /// Waits until the cluster is superseded.
-    pub(crate) async fn superseded(&self) {
-        let recorded = async {
-            loop {
-                self.row_with(|row| row.state() == ArchiveState::Superseded).await;
-                // The log may go on with a take-over.
-                let _ = self.raft.read_barrier(Instant::now() + STEP_TIMEOUT).await;
-                if self.row().state() == ArchiveState::Superseded {
-                    return;
-                }
-            }
-        };
-        self.own.superseded.run_until_cancelled(recorded).await;
-    }
-
     async fn row_with(&self, holds: impl FnMut(&ArchiveRow) -> bool) -> ArchiveRow {
         self.raft.archive().wait_for(holds).await.expect("the handle has the sender").clone()
     }
@@ -182,12 +168,15 @@ impl Archiver {
 
     /// The end of the archive, if this cluster owns it.
     async fn survey(&self, row: &ArchiveRow) -> Result<Tip, Error> {
-        let tip = self.archive()?.tip(row.report.as_ref().map_or(0, |report| report.record)).await?;
+        self.check_owner(self.archive()?.tip(reported(row)).await?, row).await
+    }
+
+    async fn check_owner(&self, tip: Tip, row: &ArchiveRow) -> Result<Tip, Error> {
         let owned = tip.check_owner(&self.identity().await, row);
         if let Err(Error::Superseded(_)) = owned {
             let event = ArchiveEvent::Superseded { token: row.token };
             if self.record(event, Bytes::new(), Instant::now() + STEP_TIMEOUT).await.is_err() {
-                self.own.superseded.cancel();
+                self.own.exit.send_replace(Some(fence::SUPERSEDED.to_owned()));
             }
         }
         owned.map(|()| tip)

@@ -1,15 +1,23 @@
 //! What operators ask of the archive: to start, and to flush.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use tidemark_proto::{ApiError, record::ArchiveProgress, v1};
+use tidemark_proto::{
+    ApiError,
+    record::ArchiveProgress,
+    text::{archive as text, figures::counted},
+    v1,
+};
 use tidemark_raft::archive::{Error, Policy, Tip};
 use tidemark_state_machine::{
     catalog::archive::{ArchiveEvent, ArchiveRow, ArchiveState},
     command::FEATURE_LEVEL_ARCHIVE,
+    erasure, seeded,
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::Archiver;
+use super::{Archiver, reported};
 use crate::convert::errors;
 
 const DAY_MS: u64 = 24 * 3_600_000;
@@ -18,6 +26,9 @@ const DURATIONS_MS: std::ops::RangeInclusive<u64> = 1_000..=36_500 * DAY_MS;
 
 /// Each manifest lists them all.
 const BASES_MAX: u64 = 1_000;
+
+/// Of the erasures in a response.
+const LISTED_MAX: usize = 1_000;
 
 impl Archiver {
     pub(crate) async fn start(
@@ -42,7 +53,7 @@ impl Archiver {
         request: v1::StartArchiveRequest,
     ) -> Result<(v1::StartArchiveResponse, u64), Error> {
         let (archive, row, identity) = (self.archive()?, self.row(), self.identity().await);
-        let mut tip = match archive.tip(row.report.as_ref().map_or(0, |report| report.record)).await {
+        let mut tip = match archive.tip(reported(&row)).await {
             Err(Error::Empty) => Tip::default(),
             Err(error @ Error::Object { .. }) => {
                 return Err(Error::Refused(format!("{error}: repair that, or choose an empty prefix")));
@@ -62,21 +73,45 @@ impl Archiver {
             continues && row.state() == ArchiveState::Started && policy.keep_ms >= row.keep_ms;
         let lost =
             if expires_as_before { Vec::new() } else { tip.expiring(now_ms.saturating_sub(policy.keep_ms)) };
-        let response = v1::StartArchiveResponse {
+        let mut response = v1::StartArchiveResponse {
             started: request.confirm || !ends && lost.is_empty(),
             timeline: newest.id + u64::from(!continues),
             keep_ms: policy.keep_ms,
             base_every_ms: policy.base_every_ms,
             ended_written_at_ms: if ends { tip.record().written_at_ms } else { 0 },
             lost: lost.into_iter().map(Into::into).collect(),
+            ..Default::default()
         };
         if response.started {
             archive.check_conditions().await?;
             if !continues {
-                tip = archive.take_over(tip, &identity, policy).await?;
+                let accept = |tip: &Tip| match &*self.lacking_erasures(tip)? {
+                    all @ [first, ..] if !request.undo_erasures => Err(Error::Refused(format!(
+                        "a take-over would undo {}, beginning with {first}: first run `tidemark erase --replay FILE --yes` on this \
+                         cluster, or keep the values with --undo-erasures",
+                        counted(all.len() as u64, "erasure")
+                    ))),
+                    _ => Ok(()),
+                };
+                tip = archive.take_over_if(tip, &identity, policy, &accept).await?;
             }
         }
+        if ends {
+            (response.ended_cluster, response.undone_erasures) =
+                (text::owner(&newest), self.lacking_erasures(&tip)?);
+            response.undone_erasures.truncate(LISTED_MAX);
+        }
         Ok((response, tip.timeline().token))
+    }
+
+    /// The ids of the archive's erasures that this cluster has not finished.
+    fn lacking_erasures(&self, tip: &Tip) -> Result<Vec<String>, Error> {
+        let (db, mut lacking) = (self.raft.database(), Vec::new());
+        for id in BTreeSet::from_iter(tip.erasures().map(|erasure| &erasure.id)) {
+            let is_finished = erasure::find(&*db, id)?.is_some_and(|row| row.finished_at.is_some());
+            lacking.extend((!is_finished && !seeded!(TakeOverIgnoresErasures)).then(|| id.clone()));
+        }
+        Ok(lacking)
     }
 
     async fn leads_to(&self, tip: &Tip) -> bool {

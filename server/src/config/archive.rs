@@ -4,7 +4,7 @@ use reqwest::Url;
 use toml::Value;
 
 use super::{
-    ArchiveConfig, Config, ConfigError, Origin,
+    ArchiveConfig, Config, ConfigError, Effective, Origin,
     value::{Codec, Name},
 };
 
@@ -40,6 +40,22 @@ impl ArchiveConfig {
     }
 }
 
+/// The environment that gives the credentials also gives the region, unless the setting does.
+pub(super) fn apply_region(
+    effective: &mut Effective,
+    environment: &[(String, String)],
+) -> Result<(), ConfigError> {
+    let counts = matches!(effective.config.archive.credentials.as_deref(), Some("environment" | "instance"))
+        && !effective.origins.contains_key("archive.region");
+    let given = |wanted| {
+        environment.iter().find(|(name, value)| counts && name == wanted && !value.trim().is_empty())
+    };
+    let Some((name, region)) = given("AWS_REGION").or_else(|| given("AWS_DEFAULT_REGION")) else {
+        return Ok(());
+    };
+    effective.set("archive.region", &region.trim().into(), Origin::Environment(name.clone()))
+}
+
 impl Config {
     pub(super) fn check_archive(&self) -> Result<(), ConfigError> {
         let archive = &self.archive;
@@ -70,6 +86,15 @@ impl Config {
                 "archive.endpoint",
                 archive.endpoint.iter().all(|url| Url::parse(url).is_ok_and(is_server)),
                 "a URL without credentials, like \"https://s3.example.org\"",
+            ),
+            (
+                "archive.endpoint",
+                !archive.virtual_hosted
+                    || archive
+                        .endpoint
+                        .iter()
+                        .all(|url| Url::parse(url).is_ok_and(|url| url.domain().is_some())),
+                "a URL with a host name, because archive.virtual_hosted puts the bucket before it",
             ),
             ("archive.region", is_name(&archive.region), "a name like \"eu-central-1\""),
         ] {

@@ -125,6 +125,7 @@ impl Config {
             effective.set(path, &Value::String(text.clone()), Origin::Flag(flag))?;
         }
         open_telemetry::apply(&mut effective, &sources.environment);
+        archive::apply_region(&mut effective, &sources.environment)?;
         effective.config.validate()?;
         Ok(effective)
     }

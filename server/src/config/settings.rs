@@ -279,8 +279,8 @@ settings! {
         /// The log is cut once this much of it is older than the durable state.
         snapshot_log_bytes: u64 as Size = 256 << 20;
         /// How much log a cut leaves, so that a node that was away for a short while catches up from the log instead of
-        /// a snapshot.
-        keep_log_bytes: u64 as Size = 128 << 20;
+        /// a snapshot. 0: a tenth of the database, at least 128 MiB and at most 4 GiB.
+        keep_log_bytes: u64 as SizeOrZero = 0, shown "0: by the size of the database";
         /// Pace of a snapshot that is sent to another node, of the old log that a new node gets instead, and of a backup.
         snapshot_bytes_per_second: u64 as Size = 32 << 20;
     }
@@ -428,7 +428,10 @@ settings! {
         credentials: Option<String> as Optional<Text> = None, shown "none";
         /// The URL of the S3 server, without the bucket.
         endpoint: Option<String> as Optional<Text> = None, shown "that of Amazon S3 in the region";
-        /// The region of the bucket.
+        /// Puts the bucket into the host name, as in `https://BUCKET.s3.example.org`, instead of the path.
+        virtual_hosted: bool as Flag = false;
+        /// The region of the bucket. If it is not set and `credentials` is `environment` or `instance`, `AWS_REGION` counts, and
+        /// then `AWS_DEFAULT_REGION`.
         region: String as Text = "us-east-1".to_owned();
         /// The certificates to trust for an `https` endpoint.
         ca: Option<PathBuf> as Optional<Path> = None, shown "those of the system";

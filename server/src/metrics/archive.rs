@@ -9,7 +9,7 @@ use prometheus_client::{
 };
 use tidemark_proto::v1::{ArchiveState, ArchiveStatus};
 
-use super::page::Page;
+use super::{page::Page, readings::write_expiries};
 use crate::archive::Archiver;
 
 pub(super) fn write(page: &mut Page<'_>, archiver: &Archiver) -> fmt::Result {
@@ -30,6 +30,11 @@ pub(super) fn write(page: &mut Page<'_>, archiver: &Archiver) -> fmt::Result {
         "tidemark_archive_failing",
         "1 if this node's latest use of the archive failed, or an object is missing",
         i64::from(!archiver.problem().is_empty()),
+    )?;
+    page.gauge(
+        "tidemark_archive_needs_base",
+        "1 while new appends cannot be restored, until a base is complete",
+        i64::from(status.as_ref().is_some_and(|status| status.needs_base)),
     )?;
     page.gauge(
         "tidemark_archive_held_bytes",
@@ -62,6 +67,7 @@ pub(super) fn write(page: &mut Page<'_>, archiver: &Archiver) -> fmt::Result {
 #[derive(Debug)]
 pub(crate) struct StandbyReadings {
     pub(crate) is_failing: bool,
+    pub(crate) expiries_ms: Vec<(&'static str, u64)>,
     pub(crate) timeline: u64,
     pub(crate) applied_index: u64,
     pub(crate) lag_ms: Option<u64>,
@@ -79,9 +85,10 @@ impl StandbyReadings {
 impl Collector for StandbyReadings {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut page = Page(encoder);
+        write_expiries(&mut page, self.expiries_ms.iter().copied())?;
         page.gauge(
             "tidemark_standby_failing",
-            "1 if the standby cannot follow the archive",
+            "1 if the standby cannot follow the archive, or could not be a member",
             i64::from(self.is_failing),
         )?;
         page.gauge(

@@ -218,12 +218,7 @@ impl Readings {
             "When the server certificate expires, seconds since 1970",
             expiry,
         )?;
-        page.gauges(
-            "tidemark_tls_expiry_time_seconds",
-            "When the first certificate in a file expires, by setting, seconds since 1970",
-            "setting",
-            access.certificate_expiries_ms().map(|(setting, at_ms)| (setting, at_ms as f64 / 1e3)),
-        )?;
+        write_expiries(page, access.certificate_expiries_ms())?;
         page.optional(
             "tidemark_client_certificate_expiry_time_seconds",
             "When the next client certificate expires that was presented within a day, seconds since 1970",
@@ -501,4 +496,16 @@ fn kind_name(kind: LeaseKind) -> &'static str {
         LeaseKind::Relay => "relay",
         LeaseKind::Subscriber => "subscriber",
     }
+}
+
+pub(super) fn write_expiries(
+    page: &mut Page<'_>,
+    expiries_ms: impl Iterator<Item = (&'static str, u64)>,
+) -> fmt::Result {
+    page.gauges(
+        "tidemark_tls_expiry_time_seconds",
+        "When the first certificate in a file expires, by setting, seconds since 1970",
+        "setting",
+        expiries_ms.map(|(setting, at_ms)| (setting, at_ms as f64 / 1e3)),
+    )
 }

@@ -3,25 +3,47 @@
 use std::sync::Arc;
 
 use tidemark_raft::{
-    ForceNewReport,
+    ForceNewReport, Identity,
+    archive::Standby,
     environment::{Environment, SystemClock, SystemRandom, TokioExecutor},
+    error::StartError as GroupError,
     network::grpc::{GrpcTransport, PeerIdentity},
     vfs::RealVfs,
 };
+use tidemark_storage::error::{Error as StorageError, Usage};
 
 use super::{
     StartError,
+    archive::{not_started, refused},
     options::{engine, grpc_options},
     raft_group::RAFT_GROUP,
+    restore::target,
 };
-use crate::config::Config;
+use crate::config::{Config, Engine};
 
-/// Makes the stopped node of `config.data_dir` the only voter of a new cluster. Blocks on disk.
+/// Makes the stopped member or standby of `config.data_dir` the only voter of a new cluster, whichever engine it has. Blocks on disk.
 ///
 /// # Errors
 ///
 /// [`StartError`] when the node runs, or its directory is damaged, unreadable or empty.
 pub async fn force_new(config: &Config) -> Result<ForceNewReport, StartError> {
+    let other = if config.engine == Engine::Sqlite { Engine::RocksDb } else { Engine::Sqlite };
+    match with_engine(config).await {
+        Err(StartError::Group(GroupError::Database {
+            source: StorageError::Usage(Usage::NoDatabase { .. }),
+            ..
+        })) if other.compiled_in() => with_engine(&Config { engine: other, ..config.clone() }).await,
+        forced => forced,
+    }
+}
+
+async fn with_engine(config: &Config) -> Result<ForceNewReport, StartError> {
+    if let Err(GroupError::Standby { .. }) = Identity::read(&RealVfs, &config.data_dir) {
+        return target(config)
+            .map_err(refused)
+            .and_then(|target| Standby::force_new(&target))
+            .map_err(not_started);
+    }
     // No other node is called.
     let nobody = PeerIdentity { cluster_id: [0; 16], group_id: RAFT_GROUP, node_id: 0 };
     let environment = Environment {

@@ -62,6 +62,7 @@ impl StateReader {
         let head = Position::new(boundary.clock_bucket(clock_ms), EventId::new(last_event_id).ok()?);
         positions.find(|position| {
             known.timeline.lost(&boundary, *position, head).is_some()
+                || known.timeline.outlived(&boundary, *position).is_some()
                 || timeline::was_never_assigned(*position, head) && self.raft.archive().borrow().timeline > 1
         })
     }

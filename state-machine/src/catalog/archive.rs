@@ -13,6 +13,9 @@ use crate::{command::EventToAppend, fault::Fault, lease::Fence, state::State};
 
 const TYPE_PREFIX: &str = "Archive";
 
+/// The type of [`ArchiveEvent::Promoted`].
+pub const PROMOTED: &str = "ArchivePromoted";
+
 /// An event of the catalog about the archive. The fields are those of [`ArchiveRow`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", content = "data")]
@@ -26,6 +29,8 @@ pub enum ArchiveEvent {
     Superseded { token: u64 },
     /// What was removed before this event is to leave the archive.
     ScrubRequested {},
+    /// A promotion has begun this cluster, with the state of `restored_to_ms`. It is only for the audit.
+    Promoted { timeline: u64, token: u64, promoted_at_ms: u64, restored_to_ms: u64 },
 }
 
 impl ArchiveEvent {
@@ -71,6 +76,11 @@ impl ArchiveEvent {
 /// Whether an encoded event needs feature level 23.
 pub(crate) fn is_about_archive(stored: &Bytes) -> bool {
     StoredEvent::decode(stored.clone()).is_ok_and(|event| ArchiveEvent::parse(&event).is_some())
+}
+
+/// Whether an encoded event needs feature level 25.
+pub(crate) fn is_promotion(stored: &Bytes) -> bool {
+    StoredEvent::decode(stored.clone()).is_ok_and(|event| event.event_type == PROMOTED)
 }
 
 /// The row; the default if no archive was ever started.

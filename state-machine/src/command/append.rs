@@ -151,6 +151,8 @@ impl AppendRequest {
         // All events of a save have its trace, or none.
         if self.events.first().is_some_and(|event| crate::stored_event::is_traced(&event.stored)) {
             super::FEATURE_LEVEL_TRACES
+        } else if self.writes_to_catalog(catalog::archive::is_promotion) {
+            super::FEATURE_LEVEL_SITES
         } else if self.writes_to_catalog(catalog::schemas::is_withdrawal) {
             super::FEATURE_LEVEL_RENAMES
         } else if self.writes_to_catalog(catalog::archive::is_about_archive) {

@@ -117,8 +117,11 @@ pub const FEATURE_LEVEL_ARCHIVE: u32 = 23;
 /// Conditional events follow renames, and schemas can be withdrawn.
 pub const FEATURE_LEVEL_RENAMES: u32 = 24;
 
+/// The catalog records promotions.
+pub const FEATURE_LEVEL_SITES: u32 = 25;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_RENAMES;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_SITES;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

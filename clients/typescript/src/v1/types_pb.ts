@@ -791,6 +791,7 @@ export const SubscriberBusySchema: GenMessage<SubscriberBusy> = /*@__PURE__*/
 export type ScanBudgetExceeded = Message<"tidemark.v1.ScanBudgetExceeded"> & {
   /**
    * The configuration key: check_scan_keys or check_scan_ms for a save, read_scan_keys or read_scan_ms for a read.
+   * If an index for the query is still being built, " until the build of " and its name follow.
    *
    * @generated from field: string limit = 1;
    */

@@ -288,6 +288,7 @@ pub struct SubscriberBusy {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScanBudgetExceeded {
     /// The configuration key: check_scan_keys or check_scan_ms for a save, read_scan_keys or read_scan_ms for a read.
+    /// If an index for the query is still being built, " until the build of " and its name follow.
     #[prost(string, tag = "1")]
     pub limit: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
@@ -6976,7 +6977,7 @@ pub struct MemberInfo {
     /// What its scrub does or waits for; empty if it has none to do.
     #[prost(string, tag = "38")]
     pub scrub_activity: ::prost::alloc::string::String,
-    /// The member was told to drain.
+    /// The member was told to drain, or has an `indexed_percent`.
     #[prost(bool, tag = "39")]
     pub draining: bool,
     /// The member leads with a time that nothing has confirmed, so it removes nothing by age.
@@ -6997,6 +6998,9 @@ pub struct MemberInfo {
     pub boundaries_with_unknown_names: ::prost::alloc::vec::Vec<
         ::prost::alloc::string::String,
     >,
+    /// Present while it builds its indexes after a join or a snapshot: the share of its events that are indexed.
+    #[prost(uint32, optional, tag = "45")]
+    pub indexed_percent: ::core::option::Option<u32>,
 }
 /// Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
 /// conditions will be refused.
@@ -7225,6 +7229,9 @@ pub struct StartArchiveRequest {
     /// Without it, a request that would end a timeline or delete restore points only reports that.
     #[prost(bool, tag = "4")]
     pub confirm: bool,
+    /// Takes over although this cluster lacks erasures that the archive lists.
+    #[prost(bool, tag = "5")]
+    pub undo_erasures: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StartArchiveResponse {
@@ -7243,6 +7250,12 @@ pub struct StartArchiveResponse {
     /// The restore points that `keep_ms` lets expire at once.
     #[prost(message, repeated, tag = "6")]
     pub lost: ::prost::alloc::vec::Vec<ArchiveWindow>,
+    /// The cluster whose timeline ends, in words.
+    #[prost(string, tag = "7")]
+    pub ended_cluster: ::prost::alloc::string::String,
+    /// The ids of the erasures that this cluster lacks, if a timeline ends. At most 1,000.
+    #[prost(string, repeated, tag = "8")]
+    pub undone_erasures: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopArchiveRequest {}

@@ -145,6 +145,10 @@ pub struct AppendEntriesResponse {
     /// The follower should not be handed leadership, because of its disk or a drain; only in answers to heartbeats.
     #[prost(bool, tag = "11")]
     pub has_unhealthy_disk: bool,
+    /// The follower has yet to build its indexes, so it gets no vote; only in answers to heartbeats. It also sets
+    /// `has_unhealthy_disk`.
+    #[prost(bool, tag = "12")]
+    pub lacks_indexes: bool,
     #[prost(oneof = "append_entries_response::Result", tags = "1, 2, 3")]
     pub result: ::core::option::Option<append_entries_response::Result>,
 }
@@ -798,6 +802,9 @@ pub struct DescribeResponse {
     pub boundaries_with_unknown_names: ::prost::alloc::vec::Vec<
         ::prost::alloc::string::String,
     >,
+    /// As in `tidemark.v1.MemberInfo`.
+    #[prost(uint32, optional, tag = "39")]
+    pub indexed_percent: ::core::option::Option<u32>,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -2023,7 +2023,7 @@ pub struct ArchiveManifest {
     pub bases: ::prost::alloc::vec::Vec<ArchiveBase>,
     #[prost(message, repeated, tag = "3")]
     pub breaks: ::prost::alloc::vec::Vec<ArchiveBreak>,
-    /// Those since the oldest base.
+    /// Those since the oldest base, and up to 1,000 earlier ones.
     #[prost(message, repeated, tag = "4")]
     pub erasures: ::prost::alloc::vec::Vec<ArchivedErasure>,
     /// Earlier records are retired, except the first of each timeline.
@@ -2052,6 +2052,9 @@ pub struct ArchiveTimeline {
     pub cluster_identity: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "5")]
     pub promotion: ::core::option::Option<ArchivePromotion>,
+    /// The cluster ids that the configurations of its writers give. They outlast a restore and a loss of all disks.
+    #[prost(bytes = "bytes", repeated, tag = "6")]
+    pub sites: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// All that standbys need to found one cluster.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2070,6 +2073,11 @@ pub struct ArchivePromotion {
     pub keep_ms: u64,
     #[prost(uint64, tag = "6")]
     pub base_every_ms: u64,
+    /// For the audit: the wall clock of the command, and its user as the machine names them.
+    #[prost(uint64, tag = "7")]
+    pub at_ms: u64,
+    #[prost(string, tag = "8")]
+    pub by: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ArchiveBase {
@@ -2116,6 +2124,23 @@ pub struct ArchivedErasure {
     pub event_id: u64,
     #[prost(uint64, tag = "4")]
     pub at_ms: u64,
+}
+/// The file `standby` in a standby's data directory. Unlike the database, a command can read it while the standby runs.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyFile {
+    /// As in `ArchivePromotion`.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub founders: ::prost::bytes::Bytes,
+    /// The token of the timeline that was the newest when the directory first saw this archive. Only later promotions count.
+    #[prost(fixed64, tag = "2")]
+    pub first_token: u64,
+    #[prost(message, optional, tag = "3")]
+    pub cursor: ::core::option::Option<ArchiveCursor>,
+    #[prost(uint64, tag = "4")]
+    pub highest_event_id: u64,
+    /// Why the node could not start as a member; empty if it could.
+    #[prost(string, tag = "5")]
+    pub obstacle: ::prost::alloc::string::String,
 }
 /// The row `local/archive` of a standby. The state has all entries of this record, and perhaps some of the next.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -2,33 +2,35 @@
 
 mod directory;
 mod files;
+mod fitness;
+mod promotion;
 mod restore;
 #[cfg(feature = "s3")]
 mod s3;
 mod standby;
 
-use std::{fmt::Display, future::pending, io, sync::Arc, time::Duration};
+use std::{fmt::Display, future::pending, io, sync::Arc};
 
 use tidemark_raft::{
     archive::{Archive, Error, KeySource, Store},
+    backup::RestoreError,
     cluster_id,
     environment::{SystemClock, SystemRandom},
     error::StartError as GroupError,
 };
+use tokio::sync::watch;
 
-pub use self::restore::{Point, Request, Restore, verify};
 use self::{directory::Directory, files::KeyFile};
+pub use self::{
+    promotion::{Promoted, Promotion, promote},
+    restore::{Point, Request, Restore, verify},
+};
 use super::{StartError, founders::Founders};
 use crate::{
     api::Api,
     config::{Config, Superseded},
+    reads::Readiness,
 };
-
-/// How long a starting node tries to learn whether it is superseded.
-const START_PATIENCE: Duration = Duration::from_secs(5);
-
-const SUPERSEDED: &str = "this cluster is superseded: another one was promoted, or has taken its archive over. Do not start the node \
-    again, except with --archive-superseded serve and without clients, to salvage events that were not archived";
 
 /// Reads the files with keys and credentials, and sends no request.
 pub async fn open(config: &Config) -> Result<Archive, Error> {
@@ -67,37 +69,48 @@ pub(super) async fn prepare(config: &Config) -> Result<Option<Archive>, StartErr
     Ok(Some(archive))
 }
 
-/// Returns two futures. The first says why the node must exit, and the second ends when it may begin to serve.
-pub(super) fn attach(
+/// Returns two futures. The first says why the node must exit. The second is polled from the node's recovery on, and lets it serve.
+pub fn attach(
     archive: Option<Archive>,
     config: &Config,
     api: &Api,
+    readiness: watch::Sender<Readiness>,
 ) -> (impl Future<Output = String> + use<>, impl Future<Output = ()> + use<>) {
     api.archiver().raft.limit_held_bytes(config.archive.max_log_bytes);
-    archive.into_iter().for_each(|archive| api.use_archive(archive));
+    archive.into_iter().for_each(|archive| api.use_archive(archive.at_site(founders(config))));
     let exiting = (config.archive.superseded == Superseded::Exit).then(|| Arc::clone(api.archiver()));
-    let starting = exiting.clone();
+    let guarding = exiting.clone();
     let superseded = async move {
         let Some(archiver) = exiting else { return pending().await };
-        archiver.superseded().await;
-        SUPERSEDED.to_owned()
+        archiver.superseded().await
     };
-    let may_serve = async move {
-        while let Some(archiver) = &starting
-            && archiver.is_superseded(START_PATIENCE).await
-        {
-            tokio::time::sleep(START_PATIENCE).await;
+    let admit = move |may_serve| {
+        let wanted = if may_serve { Readiness::Serving } else { Readiness::Recovering };
+        let has_changed = readiness
+            .send_if_modified(|now| *now != Readiness::Stopping && std::mem::replace(now, wanted) != wanted);
+        if has_changed && may_serve {
+            tracing::info!("recovered; serving");
         }
     };
-    (superseded, may_serve)
+    let serve = async move {
+        let Some(archiver) = guarding else { return admit(true) };
+        match archiver.guard(admit).await {}
+    };
+    (superseded, serve)
 }
 
-fn refused(why: impl Display) -> Error {
+pub(super) fn refused(why: impl Display) -> Error {
     Error::Refused(why.to_string())
 }
 
-fn not_started(error: Error) -> StartError {
-    GroupError::Archive(Box::new(error)).into()
+pub(super) fn not_started(error: Error) -> StartError {
+    match error {
+        Error::Directory(error) => match *error {
+            RestoreError::File(own) => own.into(),
+            other => GroupError::Archive(Box::new(other.into())).into(),
+        },
+        other => GroupError::Archive(Box::new(other)).into(),
+    }
 }
 
 /// An error of a store that repeating does not help.

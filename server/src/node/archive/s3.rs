@@ -9,8 +9,8 @@ use object_store::{
     ClientOptions, Error, ObjectStore, ObjectStoreExt, PutMode, RetryConfig,
     aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum},
     client::{ClientConfigKey, HttpClient, HttpConnector},
+    list::{PaginatedListOptions, PaginatedListStore},
     path::Path,
-    prefix::PrefixStore,
 };
 use tidemark_proto::outbound;
 use tidemark_raft::{
@@ -40,11 +40,13 @@ const ROLE: [(Key, &str); 5] = [
     (Key::ContainerAuthorizationTokenFile, "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
 ];
 
-type Client = Arc<PrefixStore<AmazonS3>>;
+type Client = Arc<AmazonS3>;
 type Credentials = Vec<(Key, String)>;
 
 pub(super) struct Bucket {
     settings: ArchiveConfig,
+    /// Empty, or with a slash at its end.
+    prefix: String,
     bytes_max: u64,
     /// With the credentials and the authorities that it was made of.
     client: Mutex<Option<(Client, Credentials, String)>>,
@@ -52,8 +54,14 @@ pub(super) struct Bucket {
 
 impl Bucket {
     pub(super) async fn open(settings: ArchiveConfig, bytes_max: u64) -> io::Result<Self> {
-        let bucket = Self { settings, bytes_max, client: Mutex::default() };
+        let prefix = Path::parse(settings.bucket().unwrap_or_default().1).map_err(invalid)?;
+        let prefix = prefix.parts().flat_map(|part| [part.as_ref().to_owned(), "/".to_owned()]).collect();
+        let bucket = Self { settings, prefix, bytes_max, client: Mutex::default() };
         bucket.client().await.map(|_| bucket)
+    }
+
+    fn path(&self, name: &str) -> io::Result<Path> {
+        Path::parse(self.prefix.clone() + name).map_err(invalid)
     }
 
     fn cause(&self) -> impl Fn(Error) -> io::Error + use<> {
@@ -113,22 +121,24 @@ fn assigned(text: &str, name: &str) -> Option<String> {
 }
 
 fn connect(settings: ArchiveConfig, credentials: Credentials) -> Result<Client, Error> {
-    let (bucket, prefix) = settings.bucket().unwrap_or_default();
+    let (bucket, _) = settings.bucket().unwrap_or_default();
     let is_plain = settings.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http:"));
     let builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
         .with_region(&settings.region)
+        .with_virtual_hosted_style_request(settings.virtual_hosted)
         .with_allow_http(is_plain)
         // A bucket with object lock refuses puts without a checksum.
         .with_checksum_algorithm(Checksum::SHA256)
         .with_disable_bulk_delete(true)
-        // For the pages of a list. The archive repeats whole requests itself.
+        // For a connection that the server has closed meanwhile. The archive repeats requests for longer itself.
         .with_retry(RetryConfig { max_retries: 2, retry_timeout: CONNECT_TIMEOUT, ..RetryConfig::default() })
         .with_http_connector(Connector(settings.ca.clone()));
-    let given =
-        credentials.into_iter().chain(settings.endpoint.clone().map(|endpoint| (Key::Endpoint, endpoint)));
+    let host = if settings.virtual_hosted { format!("://{bucket}.") } else { "://".to_owned() };
+    let endpoint = settings.endpoint.as_ref().map(|url| url.trim_end_matches('/').replacen("://", &host, 1));
+    let given = credentials.into_iter().chain(endpoint.map(|endpoint| (Key::Endpoint, endpoint)));
     let store = given.fold(builder, |builder, (key, value)| builder.with_config(key, value)).build()?;
-    Ok(Arc::new(PrefixStore::new(store, Path::parse(prefix)?)))
+    Ok(Arc::new(store))
 }
 
 /// Trusts these authorities. The default connector needs a provider of TLS for the whole process.
@@ -152,14 +162,14 @@ impl HttpConnector for Connector {
 #[async_trait]
 impl Store for Bucket {
     async fn create(&self, name: &str, content: Bytes) -> io::Result<bool> {
-        match self.client().await?.put_opts(&name.into(), content.into(), PutMode::Create.into()).await {
+        match self.client().await?.put_opts(&self.path(name)?, content.into(), PutMode::Create.into()).await {
             Err(Error::AlreadyExists { .. }) => Ok(false),
             put => put.map(|_| true).map_err(self.cause()),
         }
     }
 
     async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
-        let object = match timeout(RESPONSE_TIMEOUT, self.client().await?.get(&name.into())).await? {
+        let object = match timeout(RESPONSE_TIMEOUT, self.client().await?.get(&self.path(name)?)).await? {
             Err(Error::NotFound { .. }) => return Ok(None),
             got => got.map_err(self.cause())?,
         };
@@ -168,18 +178,27 @@ impl Store for Bucket {
     }
 
     async fn list(&self, folder: &str, after: &str) -> io::Result<BoxStream<'static, io::Result<String>>> {
-        let (client, folder) = (self.client().await?, folder.into());
-        let objects = if after.is_empty() {
-            client.list(Some(&folder))
-        } else {
-            client.list_with_offset(Some(&folder), &after.into())
-        };
-        let cause = self.cause();
-        Ok(objects.map(move |object| object.map(|object| object.location.into()).map_err(&cause)).boxed())
+        let (client, folder) = (self.client().await?, format!("{}{folder}/", self.prefix));
+        let (offset, mut page_token) = ((!after.is_empty()).then(|| self.prefix.clone() + after), None);
+        loop {
+            let options = PaginatedListOptions { offset: offset.clone(), page_token, ..Default::default() };
+            let page = client.list_paginated(Some(&folder), options).await.map_err(self.cause())?;
+            let names = page
+                .result
+                .objects
+                .iter()
+                .filter_map(|object| object.location.as_ref().strip_prefix(&self.prefix));
+            let names = Vec::from_iter(names.filter(|name| *name > after).map(|name| Ok(name.to_owned())));
+            page_token = page.page_token.filter(|token| !token.is_empty());
+            // A bucket with many delete markers has empty pages.
+            if !names.is_empty() || page_token.is_none() {
+                return Ok(futures::stream::iter(names).boxed());
+            }
+        }
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {
-        match self.client().await?.delete(&Path::parse(name).map_err(invalid)?).await {
+        match self.client().await?.delete(&self.path(name)?).await {
             Err(Error::NotFound { .. }) => Ok(()),
             deleted => deleted.map_err(self.cause()),
         }

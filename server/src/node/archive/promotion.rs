@@ -1,0 +1,168 @@
+//! Checks that a site of standbys can take over, and only then ends the archive's timeline (ADR 055).
+
+use std::time::Duration;
+
+use tidemark_proto::{
+    record::StandbyFile,
+    text::{archive as text, figures::duration_ms},
+};
+use tidemark_raft::{
+    Identity,
+    archive::{Archive, Error, Stop, Tip, read_standby_file},
+    error::StartError,
+    vfs::RealVfs,
+};
+use tidemark_state_machine::seeded;
+
+use super::{fitness, founders, refused};
+use crate::config::Config;
+
+/// An idle cluster writes once a minute.
+const RUNNING_MS: u64 = 65_000;
+
+/// The checks may take many requests, and one that fails must not cost them all.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// As the flags of `archive promote`.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Promotion {
+    pub confirm: bool,
+    pub timeline: Option<u64>,
+    pub undo_erasures: bool,
+    pub force: bool,
+}
+
+/// What a promotion has done, or would do.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Promoted {
+    pub timeline: u64,
+    pub restorable_to_ms: u64,
+    /// In words.
+    pub ended_cluster: String,
+    pub undone_erasures: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+/// Promotes the standbys that have `config`. It looks for one of them in `data_dir`.
+pub async fn promote(
+    archive: &Archive,
+    config: &Config,
+    wanted: Promotion,
+    now_ms: u64,
+) -> Result<Promoted, Error> {
+    let directory = Identity::read(&RealVfs, &config.data_dir);
+    let is_standby = matches!(directory, Err(StartError::Standby { .. }));
+    let file = if is_standby { read_standby_file(&config.data_dir)? } else { None };
+    let recent = file.as_ref().and_then(|file| file.cursor.as_ref()).map_or(0, |cursor| cursor.record);
+    let mut tip = archive.tip(recent).await.map_err(with_last_resort)?;
+    let archive = archive.with_patience(PATIENCE).at_site(founders(config));
+    let accept = |tip: &Tip| match undone_erasures(tip)?.first() {
+        Some(first) if !wanted.undo_erasures => Err(refused(format!(
+            "the standbys lack the erasures from {first} on: give --undo-erasures, and then run `tidemark erase --replay FILE --yes`"
+        ))),
+        _ => Ok(()),
+    };
+    accept(&tip)?;
+    let (ended, dir) = (tip.timeline(), config.data_dir.display());
+    // Single nodes with the default id_token all have one configuration.
+    let is_own = archive.is_of_site(&ended) && !(is_standby && config.cluster.initial_members.is_empty());
+    check_timeline(&tip, founders(config), is_own, wanted.timeline)?;
+
+    let silence_ms = now_ms.saturating_sub(tip.record().written_at_ms);
+    let may_run = silence_ms < RUNNING_MS && !ended.cluster_identity.is_empty();
+    let wrote = format!("{} wrote {} ago", text::owner(&ended), duration_ms(silence_ms));
+    let mut warnings = Vec::new();
+    if !wanted.force && !seeded!(PromotesUnchecked) {
+        let unchecked =
+            format!("{dir} is no standby's data directory, so nothing shows that a site would take over");
+        if !is_standby && (directory.is_ok_and(|member| member.is_some()) || may_run && wanted.confirm) {
+            return Err(refused(format!(
+                "{unchecked}, and {wrote}: run this where a standby runs, or add --force"
+            )));
+        }
+        warnings.extend((!is_standby).then(|| format!("{unchecked}: run this where a standby runs")));
+        check_standbys(&archive, &tip, config, file.as_ref()).await.map_err(|error| {
+            with_last_resort(refused(format!(
+                "nothing was promoted, because a standby could not start: {error}. Repair that, or add --force if most standbys are ready"
+            )))
+        })?;
+    }
+    if wanted.confirm {
+        tip = archive.promote(tip, founders(config), &accept).await?;
+    } else if may_run {
+        warnings.push(format!(
+            "{wrote}; if it still runs, stop its clients and run `tidemark archive flush` first"
+        ));
+    }
+    let last = tip.windows().into_iter().rfind(|window| window.timeline <= ended.id).unwrap_or_default();
+    Ok(Promoted {
+        timeline: ended.id + 1,
+        restorable_to_ms: last.to_ms,
+        ended_cluster: text::owner(&ended),
+        undone_erasures: undone_erasures(&tip)?,
+        warnings,
+    })
+}
+
+fn with_last_resort(error: Error) -> Error {
+    refused(format!(
+        "{error}. If the archive is lost for good, `tidemark cluster force-new` makes a cluster of a standby's copy"
+    ))
+}
+
+/// A repeated or a rival command must not end the cluster that the first one has founded.
+fn check_timeline(tip: &Tip, founders: [u8; 16], is_own: bool, named: Option<u64>) -> Result<(), Error> {
+    let newest = tip.timeline();
+    let why = match named {
+        Some(id) if id == newest.id => return Ok(()),
+        Some(_) => "is the newest",
+        None if newest.promotion.as_ref().is_some_and(|promotion| promotion.founders == founders[..]) => {
+            "began with the promotion of this site"
+        }
+        None if is_own => {
+            "belongs to a cluster with this configuration, which should be that of the standbys"
+        }
+        None if tip.base().is_none() => "has just begun, and has no base yet",
+        None => return Ok(()),
+    };
+    Err(refused(format!(
+        "timeline {0} {why}; to end it and stop {1}, give --timeline {0}",
+        newest.id,
+        text::owner(&newest)
+    )))
+}
+
+/// Only the standby with `file` is known. Any other one may need the newest base and all records after it.
+async fn check_standbys(
+    archive: &Archive,
+    tip: &Tip,
+    config: &Config,
+    file: Option<&StandbyFile>,
+) -> Result<(), Error> {
+    let level = tip.record().feature_level;
+    if level > config.feature_level() {
+        return Err(refused(format!("it needs feature level {level}")));
+    }
+    if let Some(file) = file {
+        if file.founders != founders(config)[..] {
+            return Err(refused("it runs with another id_token or other initial_members than this command"));
+        } else if !tip.has_timeline(file.first_token) {
+            return Err(refused("it has not read this archive yet"));
+        } else if !file.obstacle.is_empty() {
+            return Err(refused(&file.obstacle));
+        }
+        fitness::check_files(config).await.map_err(refused)?;
+        archive.check_reachable(tip, file.cursor.as_ref()).await?;
+    }
+    if file.is_none() || config.cluster.initial_members.len() > 1 {
+        archive.check_listed(tip).await?;
+    }
+    Ok(())
+}
+
+fn undone_erasures(tip: &Tip) -> Result<Vec<String>, Error> {
+    let last = tip.windows().pop().ok_or_else(|| tip.unrestorable("there is nothing to promote"))?;
+    Ok(tip.erasures_after(last.timeline, Stop::Until(last.to_ms)).into_iter().map(str::to_owned).collect())
+}
