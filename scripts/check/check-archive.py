@@ -15,7 +15,15 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 
-from archive_drills import addressing, erasures, failures, fixture, mistakes, promotions, restores
+from archive_drills import (
+    addressing,
+    erasures,
+    failures,
+    fixture,
+    mistakes,
+    promotions,
+    restores,
+)
 from archive_drills.sites import Drill, interrupted
 
 # The longest come first.
