@@ -1,7 +1,7 @@
 //! `chaos run`: runs workloads on real processes under faults. Each round injects faults, repairs them, waits for the
 //! clients, and checks their history with the invariants of the simulation.
 
-mod archive;
+pub(super) mod archive;
 mod export;
 mod fault_injector;
 mod hosts;

@@ -25,6 +25,10 @@ pub struct Servers {
 }
 
 impl Servers {
+    pub(super) fn new(engine: &str, tidemark: PathBuf) -> Self {
+        Self { engine: engine.to_owned(), tidemark: Some(tidemark) }
+    }
+
     /// Their storage engine.
     pub(super) fn engine(&self) -> &str {
         &self.engine

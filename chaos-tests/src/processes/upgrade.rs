@@ -1,5 +1,8 @@
 //! `chaos upgrade`: upgrades a cluster under load, one node after the other: forward, back, and forward again, stopped
-//! in order or killed, until its members agree on everything that the newer program can do.
+//! in order or killed, until its members agree on everything that the newer program can do. If the older one has an
+//! archive, a standby changes its program before the members, and is promoted at the end.
+
+mod standby;
 
 use std::{ops::Range, path::PathBuf, process::ExitCode, time::Duration};
 
@@ -7,9 +10,10 @@ use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_client::{Client, Options, v1};
 use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
-use tidemark_state_machine::command::{FEATURE_LEVEL, FEATURE_LEVEL_COMMON};
+use tidemark_state_machine::command::{FEATURE_LEVEL, FEATURE_LEVEL_ARCHIVE, FEATURE_LEVEL_COMMON};
 use tokio::time::Instant;
 
+use self::standby::Standby;
 use super::{
     Error,
     measure::probe,
@@ -150,6 +154,7 @@ struct Upgrade {
     engines: Engines,
     random: SmallRng,
     cluster: Cluster,
+    standby: Option<Standby>,
     client: Client,
     load: Load,
     start: Instant,
@@ -162,11 +167,17 @@ impl Upgrade {
     async fn run(args: &Args, seed: u64) -> Result<Report, Error> {
         let keep = if args.keep { Keep::Keep } else { Keep::Remove };
         let scratch = Scratch::new(None, "upgrade", keep)?;
+        let from = program(Some(&args.from))?;
+        let standby = Standby::prepare(&from, args.engine.of(NODES + 1), scratch.path()).await?;
         // The way back is open as long as no member lets newer commands into the log.
-        let held_at = (!args.at_once).then_some(FEATURE_LEVEL_COMMON);
-        let old = Build { program: program(Some(&args.from))?, held_at };
+        let held_at = (!args.at_once).then_some(if standby.is_some() {
+            FEATURE_LEVEL_ARCHIVE
+        } else {
+            FEATURE_LEVEL_COMMON
+        });
+        let old = Build { program: from, held_at };
         let new = Build { program: program(args.tidemark.as_deref())?, held_at };
-        let mut upgrade = Self::prepare(args, seed, &old, &scratch).await?;
+        let mut upgrade = Self::prepare(args, seed, &old, standby, &scratch).await?;
         if args.at_once {
             upgrade.replace_at_once(&new).await?;
             upgrade.verify().await?;
@@ -177,17 +188,25 @@ impl Upgrade {
             }
         }
         let feature_level = upgrade.agreed().await?;
+        let _paused = upgrade.load.pause().await;
+        upgrade.promote().await?;
         let report = upgrade.report(feature_level);
         upgrade.cluster.kill_all().await?;
         Ok(report)
     }
 
-    async fn prepare(args: &Args, seed: u64, old: &Build, scratch: &Scratch) -> Result<Self, Error> {
+    async fn prepare(
+        args: &Args,
+        seed: u64,
+        old: &Build,
+        mut standby: Option<Standby>,
+        scratch: &Scratch,
+    ) -> Result<Self, Error> {
         let options = ClusterOptions {
             program: old.program.clone(),
             directory: scratch.path().to_owned(),
             nodes: NODES,
-            arguments: Vec::new(),
+            arguments: standby.iter().flat_map(|standby| standby.flags.clone()).collect(),
         };
         let mut cluster = Cluster::new(options)?;
         for node in 1..=NODES {
@@ -197,6 +216,9 @@ impl Upgrade {
         let client = Client::connect(Options::new(cluster.client_addresses())).await?;
         let definition = v1::BoundaryDefinition { name: BOUNDARY.to_owned(), ..Default::default() };
         client.create_boundary(definition).await?;
+        if let Some(standby) = &mut standby {
+            standby.start(&client).await?;
+        }
         let start = Instant::now();
         let load = Load::start(&client, BOUNDARY, args.writers, start);
         let random = SmallRng::seed_from_u64(seed);
@@ -204,6 +226,7 @@ impl Upgrade {
             engines: args.engine,
             random,
             cluster,
+            standby,
             client,
             load,
             start,
@@ -215,6 +238,7 @@ impl Upgrade {
 
     /// Replaces the program of every node, the leader's last.
     async fn replace_all(&mut self, build: &Build) -> Result<(), Error> {
+        self.replace_standby(build).await?;
         let mut waiting: Vec<u64> = (1..=NODES).collect();
         while !waiting.is_empty() {
             // The moment is part of the upgrade, not a wait for something.
@@ -235,12 +259,35 @@ impl Upgrade {
     /// Replaces the programs while nothing runs.
     async fn replace_at_once(&mut self, build: &Build) -> Result<(), Error> {
         self.load.acknowledged(PATIENCE).await;
+        self.replace_standby(build).await?;
         for node in 1..=NODES {
             tokio::time::sleep(self.random.random_range(Duration::ZERO..Duration::from_millis(500))).await;
             self.end(node, build).await?;
         }
         self.cluster.start_all(PATIENCE).await?;
         self.load.acknowledged(PATIENCE).await;
+        Ok(())
+    }
+
+    async fn replace_standby(&mut self, build: &Build) -> Result<(), Error> {
+        let Some(standby) = &mut self.standby else { return Ok(()) };
+        standby.replace(&build.program).await
+    }
+
+    async fn promote(&mut self) -> Result<(), Error> {
+        let Some(standby) = self.standby.take() else { return Ok(()) };
+        let history = History { appends: self.load.appends(), ..History::default() };
+        self.problems.extend(standby.promote(&self.client, history).await?);
+        let give_up = Instant::now() + PATIENCE;
+        for node in 1..=NODES {
+            while self.cluster.ended(node)?.is_none() {
+                if Instant::now() >= give_up {
+                    self.problems.push(format!("node {node} still runs after the promotion"));
+                    break;
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
         Ok(())
     }
 

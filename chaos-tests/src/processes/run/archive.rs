@@ -10,7 +10,7 @@ use crate::processes::{
 };
 
 /// Creates a key and a directory in `scratch`, and returns the flags that name them.
-pub(super) async fn prepare(servers: &Servers, scratch: &Path) -> Result<Vec<String>, Error> {
+pub(in crate::processes) async fn prepare(servers: &Servers, scratch: &Path) -> Result<Vec<String>, Error> {
     let [url, key] = ["archive", "archive.key"].map(|name| scratch.join(name).display().to_string());
     let failed =
         |error: std::io::Error| Error::Command { command: format!("mkdir {url}"), said: error.to_string() };
@@ -19,7 +19,7 @@ pub(super) async fn prepare(servers: &Servers, scratch: &Path) -> Result<Vec<Str
     Ok(vec![format!("--archive-url={url}"), format!("--archive-key-file={key}")])
 }
 
-pub(super) async fn start(client: &Client) -> Result<(), Error> {
+pub(in crate::processes) async fn start(client: &Client) -> Result<(), Error> {
     client
         .start_archive(v1::StartArchiveRequest {
             keep_ms: 120_000,
@@ -30,7 +30,11 @@ pub(super) async fn start(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-pub(super) async fn verify(servers: &Servers, client: &Client, flags: &[String]) -> Result<(), Error> {
+pub(in crate::processes) async fn verify(
+    servers: &Servers,
+    client: &Client,
+    flags: &[String],
+) -> Result<(), Error> {
     client.flush_archive(PATIENCE).await?;
     let command = ["archive", "verify", "--replay"].map(str::to_owned);
     say(servers.command(&[&command[..], flags].concat()).await?.trim());
