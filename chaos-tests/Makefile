@@ -9,7 +9,7 @@ chaos: ## Simulates a cluster, once per seed; takes 20 to 60 minutes on two core
 	cargo run --locked --release -p tidemark-chaos-tests --bin chaos -- sim --seeds $(SEEDS) --nodes $(NODES)
 
 histories: SEEDS ?= 0..1000
-histories: ## Simulates many features on the same events, once per seed; takes about 12 minutes on two cores (SEEDS=0..1000 ARGS=--all-pairs)
+histories: ## Simulates many features on the same events, once per seed; takes about 12 minutes on two cores (SEEDS=0..1000 ARGS=--two-sites)
 	$(call build,debug,sqlite)
 	$(target_dir)/debug/chaos histories --seeds $(SEEDS) $(ARGS)
 

@@ -352,6 +352,7 @@ properties() { wanted=$(tests_in_files_with 'proptest!|prop_state_machine!|TestR
 # Fourteen seeds in a row have two archives.
 simulations() { "$built/chaos" sim --seeds "$((14 * $1))..$((14 * $1 + 14))" --nodes $(($1 % 4 == 3 ? 5 : 3)); }
 histories() { "$built/chaos" histories --seeds "$((50 * $1))..$((50 * $1 + 50))"; }
+sites() { "$built/chaos" histories --two-sites --seeds "$((20 * $1))..$((20 * $1 + 20))"; }
 nemeses() {
     local engines=(sqlite rocksdb) report=$target/nightly/nemeses turn=$(($1 / 2 % 8))
     local faults=(kill kill-all "kill,pause" "clock,membership" halves leader-alone disk-stall power)
@@ -367,7 +368,7 @@ nemeses() {
 }
 
 tier_nightly() {
-    local deadline parts=(packages properties nemeses histories simulations fuzzing) is_privileged=false
+    local deadline parts=(packages properties nemeses histories sites simulations fuzzing) is_privileged=false
     MINUTES=${MINUTES:-60} SEED=${SEED:-$((RANDOM << 15 | RANDOM))}
     [[ $MINUTES,$SEED =~ ^(0|[1-9][0-9]{0,4}),(0|[1-9][0-9]{0,14})$ ]] ||
         { echo "MINUTES and SEED must be whole numbers, but are $MINUTES and $SEED" >&2; exit 2; }
@@ -400,6 +401,7 @@ tier_nightly() {
     ! wants properties || step "property tests from seed $SEED" explore "$(share 15)" properties
     ! wants nemeses || step "faults on real processes from seed $SEED" explore "$(share 25)" nemeses
     ! wants histories || step "whole histories from seed $SEED" explore "$(share 25)" histories
+    ! wants sites || step "histories on two sites from seed $SEED" explore "$(share 25)" sites
     ! wants simulations || step "simulations from seed $SEED" explore "$(share 65)" simulations
     # libFuzzer needs a few seconds to start and to stop.
     ! wants fuzzing || step "fuzzing" scripts/check/fuzz.sh $((deadline - SECONDS > 20 ? deadline - SECONDS - 10 : 10))

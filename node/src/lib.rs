@@ -27,7 +27,9 @@ pub mod api {
 pub mod leader {
     pub use tidemark_server::{
         catalog::catalog_request,
-        leader_tasks::{conditional_events as conditional, feature_level as features, janitor},
+        leader_tasks::{
+            cluster_nonce, conditional_events as conditional, feature_level as features, janitor,
+        },
         write_path::*,
     };
 

@@ -26,7 +26,7 @@ use crate::{
     workloads::NoAnswer,
 };
 
-const HEALTHY_SYNC: Duration = Duration::from_millis(1);
+pub(super) const HEALTHY_SYNC: Duration = Duration::from_millis(1);
 
 /// Nodes of a simulated cluster, unless something else is asked for.
 pub const NODES: u64 = 3;
@@ -52,7 +52,7 @@ impl Cluster {
     pub fn new(nodes: u64, seed: u64, profile: &Profile, trace: &Trace) -> Self {
         let mut random = SmallRng::seed_from_u64(seed);
         let network = Network::new(random.random(), trace.clone());
-        let members: BTreeMap<u64, String> = (1..=nodes).map(|id| (id, format!("peer-{id}"))).collect();
+        let members = founders(nodes);
         let mut node = |id: u64| {
             let clock =
                 SimulatedClock::new(random.random_range(-2_000..=2_000), random.random_range(-200..=200));
@@ -72,6 +72,12 @@ impl Cluster {
         for id in self.nodes.keys() {
             self.start(*id, HEALTHY_SYNC);
         }
+    }
+
+    /// Takes all nodes down, and replaces their disks. At their next start they found a cluster.
+    pub(super) fn wipe(&mut self) {
+        self.nodes.values_mut().for_each(|node| *node = node.wiped());
+        self.members = founders(self.nodes.len() as u64);
     }
 
     /// Makes every slow disk fast again.
@@ -164,6 +170,10 @@ impl Cluster {
         }
         logs
     }
+}
+
+fn founders(nodes: u64) -> BTreeMap<u64, String> {
+    (1..=nodes).map(|id| (id, format!("peer-{id}"))).collect()
 }
 
 /// Hashes of the idempotency keys in a batch.

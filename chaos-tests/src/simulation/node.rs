@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     path::Path,
     sync::{
-        Arc, LazyLock,
+        Arc, LazyLock, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -16,15 +16,21 @@ use tidemark_node::{
     access::{self, AdminToken},
     api::{Api, Parts, Readiness, limits::Limits},
     catalog,
+    config::Config,
     leader::{
-        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, conditional,
-        features, janitor,
+        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, cluster_nonce,
+        conditional, features, janitor,
     },
     lease_holder::LeaseHolder,
-    node::NodePeerHandler,
+    node::{
+        NodePeerHandler,
+        archive::{attach, founders},
+    },
 };
 use tidemark_raft::{
-    Handle, Identity, Leadership, Retention, Role, SimulatedRuntime, Timing, cluster_id,
+    Handle, Identity, Leadership, Retention, Role, SimulatedRuntime, Timing,
+    archive::Archive,
+    cluster_id,
     environment::{Environment, Executor},
     vfs::SimulatedDisk,
 };
@@ -121,6 +127,7 @@ struct Inner {
     /// Its disk is full, so that it will stop by itself.
     is_full: AtomicBool,
     archive: Mutex<Option<SimulatedStore>>,
+    site: OnceLock<(Config, Archive)>,
 }
 
 /// A node. Clones are the same one.
@@ -153,6 +160,7 @@ impl Node {
             life: Mutex::new(Life::Down),
             is_full: AtomicBool::new(false),
             archive: Mutex::default(),
+            site: OnceLock::new(),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -160,8 +168,17 @@ impl Node {
     /// Takes the node down, and returns the same machine with new disks.
     pub(super) fn wiped(&self) -> Self {
         self.crash(Crash::PowerLoss);
-        let Inner { id, random, profile, clock, network, trace, .. } = &*self.inner;
-        Self::new(*id, random.lock().random(), profile.clone(), clock.clone(), network.clone(), trace.clone())
+        let Inner { id, random, profile, clock, network, trace, site, .. } = &*self.inner;
+        let wiped = Self::new(
+            *id,
+            random.lock().random(),
+            profile.clone(),
+            clock.clone(),
+            network.clone(),
+            trace.clone(),
+        );
+        site.get().inspect(|(config, archive)| wiped.belong_to_site(config, archive));
+        wiped
     }
 
     pub(super) fn engine(&self) -> ModelEngine {
@@ -175,6 +192,11 @@ impl Node {
     /// Takes effect at the next start.
     pub(super) fn use_archive(&self, store: SimulatedStore) {
         *self.inner.archive.lock() = Some(store);
+    }
+
+    /// From its next start on, the node asks the archive whether it may serve, and exits if it is superseded.
+    pub(super) fn belong_to_site(&self, config: &Config, archive: &Archive) {
+        self.inner.site.get_or_init(|| (config.clone(), archive.clone()));
     }
 
     /// Its id.
@@ -316,11 +338,24 @@ impl Node {
                 Box::pin(async move { consumer::serve(&api, node, trace, requests).await })
             }),
         )));
+        let guard = self.inner.site.get().map(|(config, archive)| {
+            cluster_nonce::start(raft.clone(), &environment);
+            let (superseded, guard) = attach(Some(archive.clone()), config, &api, (*readiness).clone());
+            let itself = self.clone();
+            executor.spawn(Box::pin(async move {
+                itself.inner.trace.note(What::Fault(superseded.await));
+                itself.crash(Crash::Kill);
+            }));
+            guard
+        });
         let (recovering, served) = (raft.clone(), Arc::clone(&readiness));
         executor.spawn(Box::pin(async move {
             recovering.wait_for_recovery().await;
             catalog.refresh().await.expect("the database of a simulation can be read");
-            served.send_replace(Readiness::Serving);
+            match guard {
+                Some(guard) => guard.await,
+                None => _ = served.send_replace(Readiness::Serving),
+            }
         }));
         self.watch(&raft, &executor);
         self.inner.network.attach(
@@ -350,7 +385,11 @@ impl Node {
         executor: &SimulatedExecutor,
     ) -> tidemark_raft::Options {
         let founding: Vec<(u64, String)> = members.clone().into_iter().collect();
-        let cluster = cluster_id("simulation", &founding);
+        let cluster = self
+            .inner
+            .site
+            .get()
+            .map_or_else(|| cluster_id("simulation", &founding), |(config, _)| founders(config));
         let data_dir = Path::new(DATA_DIR);
         let (vfs, random) = (&*environment.vfs, &*environment.random);
         let joined = members.is_empty().then(|| Identity::read(vfs, data_dir).transpose()).flatten();

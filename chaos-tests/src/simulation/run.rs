@@ -92,7 +92,7 @@ const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const PANIC_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A whole run takes less simulated time; a run that does not is stuck.
-const RUN_MAX: Duration = Duration::from_secs(300);
+const RUN_MAX: Duration = Duration::from_secs(900);
 
 /// A finished run without a violation.
 #[derive(Clone, Debug)]

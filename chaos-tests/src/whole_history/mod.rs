@@ -1,4 +1,4 @@
-//! Whole histories: a shop uses many features on the same events, and three rules judge what it was told.
+//! Whole histories: a shop uses many features on the same events, and rules judge what it was told.
 //!
 //! [`play`] knows its cluster only as a [`Site`], and writes a [`Record`]. [`judge()`] knows only that record.
 //!
@@ -12,8 +12,10 @@ mod workload;
 
 pub use features::{Feature, Meetings};
 pub use judge::judge;
+pub(crate) use judge::{SERVES_WITHIN, stops_within};
 pub use record::Record;
-pub use workload::play;
+pub(crate) use record::{SiteName, SiteStep};
+pub use workload::{play, play_on_two_sites};
 
 use crate::workloads::Nodes;
 
@@ -46,4 +48,16 @@ pub trait Site {
     ///
     /// If it cannot be read.
     fn files(&self) -> Result<Vec<(String, Vec<u8>)>, String>;
+}
+
+/// Two sites with one archive. As a [`Site`], they are the one that serves, and a restore goes to the other one.
+pub trait Sites: Site {
+    /// Archives everything so far, and nothing from then on.
+    fn isolate(&mut self) -> impl Future<Output = Result<(), String>>;
+
+    /// Promotes the other site. Unless this one is isolated, nothing is lost.
+    fn fail_over(&mut self) -> impl Future<Output = Result<(), String>>;
+
+    /// Gives the archive to the site that was restored.
+    fn take_over(&mut self) -> impl Future<Output = Result<(), String>>;
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -19,6 +20,10 @@ pub struct Record(pub(super) Mutex<Vec<Step>>);
 impl Record {
     pub(super) fn note(&self, step: Step) {
         self.0.lock().push(step);
+    }
+
+    pub(crate) fn note_site(&self, at: Duration, site: SiteName, step: SiteStep) {
+        self.note(Step::Site(at, site, step));
     }
 }
 
@@ -80,6 +85,41 @@ pub(super) enum Step {
     },
     /// Nothing is scheduled any more, and no group reports a backlog.
     Drained,
+    /// With the time since the history began.
+    Site(Duration, SiteName, SiteStep),
+}
+
+pub(crate) type SiteName = &'static str;
+
+/// What happened at one of two sites.
+#[derive(Debug)]
+pub(crate) enum SiteStep {
+    /// From now on its requests to the bucket succeed within this time. Nothing: they fail.
+    Reaches(Option<Duration>),
+    /// All its nodes were down, and have been started.
+    Started,
+    /// One of its nodes has acknowledged a write.
+    Acknowledged,
+    /// The operator has stopped waiting for that.
+    Silent,
+    /// It has finished these erasures, at these times. `are_archived`: a flush has succeeded since.
+    HasErased {
+        erasures: BTreeMap<String, u64>,
+        are_archived: bool,
+    },
+    /// A promotion was accepted. `is_warned`: the command has said that no site may take over.
+    Promoted {
+        restored_to_ms: u64,
+        undone_erasures: Vec<String>,
+        is_warned: bool,
+    },
+    TookOver {
+        undone_erasures: Vec<String>,
+    },
+    /// Its cluster has ended, and it must not serve before it is promoted or takes over.
+    Replaced,
+    /// A fault or a refusal.
+    Remark(#[expect(dead_code, reason = "only printed")] String),
 }
 
 /// What a reader did with an event. A verdict without a confirmation counts as `Done`.

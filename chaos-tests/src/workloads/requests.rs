@@ -136,6 +136,8 @@ requests_with_tokens! {
     BeginImportRequest -> BeginImportResponse: BackupsClient, Backups.begin_import;
     ImportRowsRequest -> ImportRowsResponse: BackupsClient, Backups.import_rows;
     FinishImportRequest -> FinishImportResponse: BackupsClient, Backups.finish_import;
+    StartArchiveRequest -> StartArchiveResponse: ClusterClient, Cluster.start_archive;
+    FlushArchiveRequest -> FlushArchiveResponse: ClusterClient, Cluster.flush_archive;
     ScrubRequest -> ScrubResponse: ClusterClient, Cluster.scrub;
     GetClusterInfoRequest -> GetClusterInfoResponse: ClusterClient, Cluster.get_cluster_info;
     SetAccessRequest -> SetAccessResponse: AccessClient, Access.set_access;

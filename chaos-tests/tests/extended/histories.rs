@@ -1,6 +1,9 @@
 //! Whole histories: a fixed set of seeds, and seeded faults that each rule must find.
 
-use tidemark_chaos_tests::{simulation::histories::run, whole_history::Meetings};
+use tidemark_chaos_tests::{
+    simulation::histories::{run, run_on_two_sites},
+    whole_history::Meetings,
+};
 
 #[test]
 fn the_rules_hold_where_each_pair_of_features_meets() {
@@ -30,16 +33,36 @@ fn a_history_with_a_restore_and_a_snapshot_repeats() {
     assert_eq!(first.trace, again.trace);
 }
 
+#[test]
+fn the_rules_hold_on_two_sites_and_a_promotion_repeats() {
+    let outcomes = Vec::from_iter((0..5).map(|seed| (seed, run_on_two_sites(seed))));
+    for (seed, outcome) in &outcomes {
+        if let Err(failure) = &outcome.verdict {
+            panic!("{failure}\nREPRODUCE: chaos histories --two-sites --record --seeds {seed}..{}", seed + 1);
+        }
+    }
+    let (seed, first) =
+        outcomes.iter().find(|(_, first)| first.record.to_string().contains("Promoted")).unwrap();
+    let again = run_on_two_sites(*seed);
+    assert_eq!(first.record.to_string(), again.record.to_string());
+    assert_eq!(first.trace, again.trace);
+}
+
 #[cfg(feature = "seeded-faults")]
 mod seeded_faults {
-    use tidemark_chaos_tests::simulation::Failure;
+    use tidemark_chaos_tests::simulation::{Failure, histories::Outcome};
     use tidemark_state_machine::seeded_faults::SeededFault;
 
-    use super::run;
+    use super::{run, run_on_two_sites};
+
+    #[track_caller]
+    fn caught(first: u64, fault: SeededFault, rule: &str) {
+        caught_by(run, first, fault, rule);
+    }
 
     /// The search begins with `first`, the seed that found the fault last.
     #[track_caller]
-    fn caught(first: u64, fault: SeededFault, rule: &str) {
+    fn caught_by(run: fn(u64) -> Outcome, first: u64, fault: SeededFault, rule: &str) {
         let finds = |seed: &u64| {
             let _planted = fault.plant();
             matches!(run(*seed).verdict, Err(Failure::Violated(all)) if all.iter().any(|one| one.invariant == rule))
@@ -77,5 +100,20 @@ mod seeded_faults {
     #[test]
     fn conditions_that_ignore_renames_let_an_order_be_paid_twice() {
         caught(53, SeededFault::ConditionsIgnoreRenames, "rules_hold");
+    }
+
+    #[test]
+    fn a_replaced_site_that_serves_in_doubt_acknowledges_writes() {
+        caught_by(run_on_two_sites, 0, SeededFault::ServesInDoubt, "replaced_site_stops");
+    }
+
+    #[test]
+    fn an_unchecked_promotion_leaves_no_site() {
+        caught_by(run_on_two_sites, 0, SeededFault::PromotesUnchecked, "promoted_site_serves");
+    }
+
+    #[test]
+    fn a_take_over_that_ignores_erasures_undoes_one() {
+        caught_by(run_on_two_sites, 0, SeededFault::TakeOverIgnoresErasures, "erasures_last");
     }
 }

@@ -10,7 +10,8 @@ use super::{LeaderTask, Term, while_leading};
 /// Between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-pub(crate) fn start(raft: Handle, environment: &Environment) {
+/// Starts the duty of a node.
+pub fn start(raft: Handle, environment: &Environment) {
     let leadership = raft.leadership();
     let task = ClusterNonce { raft, environment: environment.clone() };
     environment.executor.spawn(Box::pin(while_leading(leadership, task)));

@@ -1,7 +1,7 @@
 //! Loops that work only while this node leads.
 
 pub(crate) mod catalog_bootstrap;
-pub(crate) mod cluster_nonce;
+pub mod cluster_nonce;
 pub mod conditional_events;
 pub mod feature_level;
 pub mod janitor;

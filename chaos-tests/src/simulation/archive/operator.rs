@@ -134,7 +134,13 @@ impl Operator {
 
     async fn start(&self, node: u64) -> Result<(), String> {
         let Policy { keep_ms, base_every_ms } = self.policy;
-        let request = v1::StartArchiveRequest { keep_ms, base_every_ms, take_over: true, confirm: true };
+        let request = v1::StartArchiveRequest {
+            keep_ms,
+            base_every_ms,
+            take_over: true,
+            confirm: true,
+            undo_erasures: false,
+        };
         self.call(node, move |api, by| async move { api.start_archive(request, by).await }).await
     }
 

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use super::{Outcome, run};
+use super::{Outcome, run, run_on_two_sites};
 use crate::{
     simulation::sweep::{Seeds, each_seed},
     whole_history::Meetings,
@@ -19,12 +19,17 @@ pub struct Args {
     /// Fails unless every pair of features has met.
     #[arg(long)]
     all_pairs: bool,
+    /// Moves each history between two sites with an archive and standbys.
+    #[arg(long)]
+    two_sites: bool,
 }
 
 /// Runs the command, and gives the exit code.
 #[expect(clippy::print_stdout, reason = "the report of a command")]
 pub fn main(args: &Args) -> ExitCode {
     let (mut clean, mut failed, mut meetings) = (0, 0, Meetings::default());
+    let (run, flag): (fn(u64) -> Outcome, _) =
+        if args.two_sites { (run_on_two_sites, " --two-sites") } else { (run, "") };
     each_seed(&args.each, run, |seed, Outcome { record, trace, verdict }| {
         if args.record {
             print!("{record}");
@@ -37,7 +42,7 @@ pub fn main(args: &Args) -> ExitCode {
             }
             Err(failure) => {
                 println!("seed {seed}: {failure}");
-                println!("REPRODUCE: chaos histories --record --seeds {seed}..{}", seed + 1);
+                println!("REPRODUCE: chaos histories{flag} --record --seeds {seed}..{}", seed + 1);
                 failed += 1;
             }
         }

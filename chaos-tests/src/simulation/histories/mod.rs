@@ -3,13 +3,16 @@
 mod command;
 mod restore;
 mod site;
+mod two_sites;
+
+use std::collections::BTreeSet;
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 
 pub use self::command::{Args, main};
-use self::site::SimulatedSite;
+use self::{site::SimulatedSite, two_sites::TwoSites};
 use super::{Failure, TraceHash, run::in_simulated_time, trace::Trace};
-use crate::whole_history::{self, Feature, Meetings, Record};
+use crate::whole_history::{self, Feature, Meetings, Record, Site};
 
 /// What one seed came to.
 #[derive(Debug)]
@@ -24,18 +27,36 @@ pub struct Outcome {
 
 /// Runs and judges one seed.
 pub fn run(seed: u64) -> Outcome {
-    let (record, mut trace) = (Record::default(), None);
-    let ended = in_simulated_time(
-        seed,
-        Box::pin(async {
-            let mut random = SmallRng::seed_from_u64(seed);
-            let features = Feature::draw(&mut random);
-            let mut site = SimulatedSite::start(random.random(), &features, trace.insert(Trace::begin()));
-            let played = whole_history::play(random.random(), features, &mut site, &record).await;
-            played.map_err(Failure::NotConverged)?;
-            site.compare_replicas().await
-        }),
-    );
+    judged(seed, async |mut random, features, trace, record| {
+        let mut site = SimulatedSite::new(random.random(), &features, trace);
+        site.nodes().start_all();
+        let played = whole_history::play(random.random(), features, &mut site, record).await;
+        played.map_err(Failure::NotConverged)?;
+        site.compare_replicas().await
+    })
+}
+
+/// The same on two sites with an archive.
+pub fn run_on_two_sites(seed: u64) -> Outcome {
+    judged(seed, async |mut random, features, trace, record| {
+        let mut sites = TwoSites::start(random.random(), &features, trace, record)
+            .await
+            .map_err(Failure::NotConverged)?;
+        let played = whole_history::play_on_two_sites(random.random(), features, &mut sites, record).await;
+        played.map_err(Failure::NotConverged)?;
+        sites.compare_replicas().await
+    })
+}
+
+fn judged(
+    seed: u64,
+    play: impl AsyncFnOnce(SmallRng, BTreeSet<Feature>, &Trace, &Record) -> Result<(), Failure>,
+) -> Outcome {
+    let (record, mut trace, mut random) = (Record::default(), None, SmallRng::seed_from_u64(seed));
+    let features = Feature::draw(&mut random);
+    let ended = in_simulated_time(seed, async {
+        Box::pin(play(random, features, trace.insert(Trace::begin()), &record)).await
+    });
     let verdict = whole_history::judge(&record)
         .map_err(Failure::Violated)
         .and_then(|meetings| ended.map(|()| meetings));

@@ -2,12 +2,12 @@
 //!
 //! The product restores only into a real directory. That happens while simulated time stands still, and the result is copied.
 
-use std::{collections::BTreeMap, error::Error, fs, path::Path, sync::Arc, thread};
+use std::{error::Error, fs, path::Path, sync::Arc, thread};
 
 use tidemark_raft::{
     Identity,
     backup::{self, Reader, Target},
-    vfs::Vfs,
+    vfs::{RealVfs, Vfs},
 };
 use tidemark_storage::{
     Direction, Engine, KeyRange,
@@ -20,13 +20,11 @@ use crate::simulation::{
     node::{DATA_DIR, Node},
 };
 
-const FIRST_DATABASE: &str = "kv/db-1";
-
 /// Takes all nodes down, and replaces their disks.
 pub(super) fn restore(cluster: &mut Cluster, file: &[u8], segment_bytes: u32) -> Result<(), Box<dyn Error>> {
-    let members = BTreeMap::from_iter(cluster.nodes.keys().map(|id| (*id, format!("peer-{id}"))));
-    for node in cluster.nodes.values_mut() {
-        *node = node.wiped();
+    cluster.wipe();
+    let members = std::mem::take(&mut cluster.members);
+    for node in cluster.nodes.values() {
         let directory = tempfile::tempdir()?;
         let target = Target {
             data_dir: directory.path().to_owned(),
@@ -39,18 +37,14 @@ pub(super) fn restore(cluster: &mut Cluster, file: &[u8], segment_bytes: u32) ->
         };
         // It blocks on futures, which a thread of the runtime must not.
         let restore = || backup::restore(Reader::open(file)?, &target, drop);
-        let restored =
-            thread::scope(|scope| scope.spawn(restore).join()).expect("a restore does not panic")?;
+        thread::scope(|scope| scope.spawn(restore).join()).expect("a restore does not panic")?;
         copy(&target, node)?;
-        // The id of the store is the only unseeded number.
-        let identity = Identity { store_id: u128::from(node.id()).to_le_bytes(), ..restored.identity };
-        identity.write(&node.disk().vfs(), Path::new(DATA_DIR))?;
     }
-    cluster.members.clear();
     Ok(())
 }
 
-fn copy(from: &Target, to: &Node) -> Result<(), Box<dyn Error>> {
+/// Copies a founder's directory to the empty disks of a node.
+pub(super) fn copy(from: &Target, to: &Node) -> Result<(), Box<dyn Error>> {
     let (vfs, data_dir) = (to.disk().vfs(), Path::new(DATA_DIR));
     for folder in ["kv", "log"] {
         let entries = fs::read_dir(from.data_dir.join(folder))?;
@@ -65,11 +59,14 @@ fn copy(from: &Target, to: &Node) -> Result<(), Box<dyn Error>> {
         }
         vfs.sync_directory(&folder)?;
     }
-    let (view, mut batch) =
-        (from.engine.open(&from.data_dir.join(FIRST_DATABASE))?.snapshot()?, Batch::new());
+    let identity = Identity::read(&RealVfs, &from.data_dir)?.ok_or("the directory has no identity")?;
+    // The id of the store is the only unseeded number.
+    Identity { store_id: u128::from(to.id()).to_le_bytes(), ..identity }.write(&vfs, data_dir)?;
+    let database = Path::new("kv").join(fs::read_to_string(from.data_dir.join("kv/CURRENT"))?.trim());
+    let (view, mut batch) = (from.engine.open(&from.data_dir.join(&database))?.snapshot()?, Batch::new());
     for row in view.rows(&KeyRange::ALL, Direction::Ascending)? {
         let (key, value) = row?;
         batch.put(key, value);
     }
-    Ok(to.engine().create(&data_dir.join(FIRST_DATABASE))?.commit(batch, Durability::Flushed)?)
+    Ok(to.engine().create(&data_dir.join(&database))?.commit(batch, Durability::Flushed)?)
 }

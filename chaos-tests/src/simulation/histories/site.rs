@@ -32,17 +32,18 @@ use crate::{
 
 type NamedBytes = (String, Vec<u8>);
 
-const SEGMENT_BYTES: u32 = 16 << 10;
+pub(super) const SEGMENT_BYTES: u32 = 16 << 10;
 const DISTURBANCE: Duration = Duration::from_millis(1_500);
 
 pub(super) struct SimulatedSite {
-    cluster: DetachOnDrop,
+    pub(super) cluster: DetachOnDrop,
     random: SmallRng,
     nemesis: Option<JoinHandle<()>>,
 }
 
 impl SimulatedSite {
-    pub(super) fn start(seed: u64, features: &BTreeSet<Feature>, trace: &Trace) -> Self {
+    /// Its nodes are not started yet.
+    pub(super) fn new(seed: u64, features: &BTreeSet<Feature>, trace: &Trace) -> Self {
         let mut random = SmallRng::seed_from_u64(seed);
         let (drawn, segment) = (run::profile(&mut random), u64::from(SEGMENT_BYTES));
         let profile = Profile {
@@ -59,7 +60,6 @@ impl SimulatedSite {
         // One node takes a fraction of the processor time.
         let nodes = if features.contains(&Feature::Snapshots) { NODES } else { 1 };
         let cluster = Cluster::new(nodes, random.random(), &profile, trace);
-        cluster.start_all();
         Self { cluster: DetachOnDrop(cluster), random, nemesis: None }
     }
 
@@ -72,6 +72,13 @@ impl SimulatedSite {
         let history = History { finals: run::final_states(self.nodes()).await?, ..History::default() };
         invariants::replicas_equal::check(&history)
             .map_err(|evidence| Failure::Violated(vec![Violation { invariant: "replicas_equal", evidence }]))
+    }
+
+    /// The nodes may be down.
+    pub(super) async fn restore_now(&mut self, backup: &[u8]) -> Result<(), String> {
+        restore(&mut self.cluster.0, backup, SEGMENT_BYTES).map_err(|error| format!("restore: {error}"))?;
+        self.nodes().start_all();
+        self.calm().await
     }
 
     /// Appends to another boundary until no running node has the entry `index` in its log.
@@ -154,9 +161,7 @@ impl Site for SimulatedSite {
 
     async fn restore(&mut self, backup: &[u8]) -> Result<(), String> {
         self.calm().await?;
-        restore(&mut self.cluster.0, backup, SEGMENT_BYTES).map_err(|error| format!("restore: {error}"))?;
-        self.nodes().start_all();
-        self.calm().await
+        self.restore_now(backup).await
     }
 
     fn files(&self) -> Result<Vec<(String, Vec<u8>)>, String> {

@@ -102,7 +102,11 @@ impl<'r> Ledger<'r> {
                     return Err(format!("{reader} has no backlog, but never got event {id}"));
                 }
             }
-            Step::Erased { .. } | Step::Seen { .. } | Step::BackedUp | Step::Restored { .. } => {}
+            Step::Erased { .. }
+            | Step::Seen { .. }
+            | Step::BackedUp
+            | Step::Restored { .. }
+            | Step::Site(..) => {}
         }
         Ok(())
     }

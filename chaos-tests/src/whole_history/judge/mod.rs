@@ -1,10 +1,12 @@
-//! The three rules of a whole history.
+//! The rules of a whole history.
 
 mod losses_announced;
 mod readers;
 mod rules_hold;
+mod sites;
 mod values_confined;
 
+pub(crate) use self::sites::{SERVES_WITHIN, stops_within};
 use super::{Meetings, Record};
 use crate::invariants::Violation;
 
@@ -19,6 +21,9 @@ pub fn judge(record: &Record) -> Result<Meetings, Vec<Violation>> {
         ("losses_announced", losses_announced::check(&steps, &mut meetings)),
         ("values_confined", values_confined::check(&steps)),
         ("rules_hold", rules_hold::check(&steps)),
+        ("replaced_site_stops", sites::replaced_site_stops(&steps)),
+        ("promoted_site_serves", sites::promoted_site_serves(&steps)),
+        ("erasures_last", sites::erasures_last(&steps)),
     ];
     let violations = Vec::from_iter(
         verdicts

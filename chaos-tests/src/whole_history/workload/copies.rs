@@ -14,10 +14,12 @@ use crate::whole_history::{
 /// Few enough for the smallest log segment.
 const ROWS_PER_REQUEST: usize = 16;
 
+type Erasures = Vec<(Customer, v1::EraseRequest)>;
+
 pub(super) struct Backup {
     file: Vec<u8>,
     setup: Setup,
-    pub erased_since: Vec<(Customer, v1::EraseRequest)>,
+    pub erased_since: Erasures,
 }
 
 impl<S: Site> Shop<'_, S> {
@@ -60,20 +62,38 @@ impl<S: Site> Shop<'_, S> {
     }
 
     pub(super) async fn back_up_or_restore(&mut self) -> Done {
-        let Some(Backup { file, setup, erased_since }) = self.backup.take() else {
-            let file = self.copy(v1::TakeBackupRequest { credentials: true, ..Default::default() }).await?;
-            self.backup = Some(Backup { file, setup: self.setup.clone(), erased_since: Vec::new() });
-            self.record.note(Step::BackedUp);
-            return Ok(());
-        };
+        if self.backup.is_none() {
+            return self.back_up().await;
+        }
+        let undone = self.go_back(async |site, file| site.restore(file).await).await?;
+        self.replay(undone).await
+    }
+
+    pub(super) async fn back_up(&mut self) -> Done {
+        let file = self.copy(v1::TakeBackupRequest { credentials: true, ..Default::default() }).await?;
+        self.backup = Some(Backup { file, setup: self.setup.clone(), erased_since: Vec::new() });
+        self.record.note(Step::BackedUp);
+        Ok(())
+    }
+
+    /// `replace` brings the state of the backup back. Returns the erasures that this undoes.
+    pub(super) async fn go_back(
+        &mut self,
+        replace: impl AsyncFnOnce(&mut S, &[u8]) -> Done,
+    ) -> Done<Erasures> {
+        let Backup { file, setup, erased_since } = self.backup.take().ok_or("there is no backup")?;
         self.list().await?;
-        self.site.restore(&file).await?;
+        replace(self.site, &file).await?;
         self.setup = setup;
         let ancestor = self.administer(v1::GetServerInfoRequest {}).await?.ancestors.pop();
         let last_event_id =
             ancestor.ok_or("a restored cluster names no ancestor")?.last_event_id.cast_signed();
         self.record.note(Step::Restored { last_event_id });
-        for (customer, request) in erased_since {
+        Ok(erased_since)
+    }
+
+    pub(super) async fn replay(&self, erasures: Erasures) -> Done {
+        for (customer, request) in erasures {
             self.erase(customer, v1::EraseRequest { boundary: self.boundary(), ..request }).await?;
         }
         Ok(())

@@ -5,6 +5,7 @@ mod appends;
 mod calls;
 mod copies;
 mod definitions;
+mod moves;
 mod names;
 mod privacy;
 mod readers;
@@ -21,6 +22,7 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 use tidemark_proto::v1;
 use tokio::time::sleep;
 
+pub use self::moves::play_on_two_sites;
 use self::{calls::User, copies::Backup, names::Names};
 use super::{
     Feature, Record, Site,
@@ -52,24 +54,9 @@ pub async fn play(
     site: &mut impl Site,
     record: &Record,
 ) -> Result<(), String> {
-    let mut random = SmallRng::seed_from_u64(seed);
-    let admin = User { token: site.admin_token(), may_read: true };
-    let mut shop = Shop {
-        names: Names::draw(&mut random),
-        random: RefCell::new(random),
-        manager: admin.clone(),
-        admin,
-        site,
-        record,
-        features,
-        last_number: Cell::new(2),
-        customers: [0, 1, 2],
-        written_anew: RefCell::default(),
-        backup: None,
-        setup: Setup { boundary: "shop".to_owned(), releases: vec![Release::Old], ..Setup::default() },
-    };
+    let mut shop = Shop::new(seed, features, site, record);
     shop.open().await?;
-    shop.act().await?;
+    shop.act(ACTIONS).await?;
     shop.close().await
 }
 
@@ -103,7 +90,26 @@ struct Setup {
     has_subscriber: bool,
 }
 
-impl<S: Site> Shop<'_, S> {
+impl<'r, S: Site> Shop<'r, S> {
+    fn new(seed: u64, features: BTreeSet<Feature>, site: &'r mut S, record: &'r Record) -> Self {
+        let mut random = SmallRng::seed_from_u64(seed);
+        let admin = User { token: site.admin_token(), may_read: true };
+        Self {
+            names: Names::draw(&mut random),
+            random: RefCell::new(random),
+            manager: admin.clone(),
+            admin,
+            site,
+            record,
+            features,
+            last_number: Cell::new(2),
+            customers: [0, 1, 2],
+            written_anew: RefCell::default(),
+            backup: None,
+            setup: Setup { boundary: "shop".to_owned(), releases: vec![Release::Old], ..Setup::default() },
+        }
+    }
+
     async fn open(&mut self) -> Done {
         let definition = Some(v1::BoundaryDefinition { name: self.boundary(), ..Default::default() });
         self.manage(v1::CreateBoundaryRequest { definition, wait_ms: None }).await?;
@@ -123,7 +129,7 @@ impl<S: Site> Shop<'_, S> {
         self.site.calm().await
     }
 
-    async fn act(&mut self) -> Done {
+    async fn act(&mut self, count: u32) -> Done {
         use Feature::*;
         let actions: [(&[Feature], u32, Action<S>); 18] = [
             (&[], 20, |shop| Box::pin(shop.append_any())),
@@ -147,7 +153,7 @@ impl<S: Site> Shop<'_, S> {
         ];
         let drawn =
             Vec::from_iter(actions.iter().filter(|(needs, ..)| needs.iter().all(|need| self.has(*need))));
-        for _ in 0..ACTIONS {
+        for _ in 0..count {
             if self.chance(0.02) {
                 self.site.disturb();
             }
