@@ -19,7 +19,7 @@ use super::{
 const DAMAGED_MAX: usize = 64;
 
 /// A cluster that takes the archive over may be older than all bases.
-const EXPIRED_ERASURES_MAX: usize = 1_000;
+pub(super) const EXPIRED_ERASURES_MAX: usize = 1_000;
 
 /// How late a base may be, beyond twice its interval, without a jump of the clock being assumed.
 const LATE_MS: u64 = 60_000;

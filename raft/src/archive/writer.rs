@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::{
     Archive, Damage, Error, GROUP, Result, Tip,
     record::{self, OBJECT_BYTES},
-    tip::expire,
+    tip::{EXPIRED_ERASURES_MAX, expire},
 };
 use crate::{
     Handle,
@@ -265,6 +265,7 @@ impl Writer {
         let (db, timeline) = (self.raft.database(), self.tip.record().timeline);
         let listed =
             BTreeSet::from_iter(self.tip.erasures().map(|erasure| (erasure.at_ms, erasure.event_id)));
+        let mut expired = listed.range(..(since_ms, 0)).count();
         let reading = self.archive.compute(move || {
             let mut found = Vec::new();
             erasure::visit_newest(&*db.snapshot()?, "", |row| {
@@ -272,7 +273,11 @@ impl Writer {
                 // The catalog has buckets of a millisecond.
                 let (at_ms, event_id) =
                     (at.commit_position.unsigned_abs(), at.prepare_position.unsigned_abs());
-                if at_ms >= since_ms && !listed.contains(&(at_ms, event_id)) {
+                let is_expired = at_ms < since_ms;
+                if (!is_expired || expired < EXPIRED_ERASURES_MAX) && !listed.contains(&(at_ms, event_id)) {
+                    expired += usize::from(is_expired);
+                    // It precedes all restore points, so only a take-over can undo it.
+                    let timeline = if is_expired { 0 } else { timeline };
                     found.push(ArchivedErasure { id: row.id, timeline, event_id, at_ms });
                 }
                 Ok(ControlFlow::Continue(()))
