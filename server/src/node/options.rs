@@ -104,6 +104,7 @@ pub(super) fn relay_recovery(config: &Config) -> relay::Recovery {
     relay::Recovery {
         take_over: config.nats.take_over.clone(),
         resume_after: config.nats.resume_after.clone(),
+        is_volatile: config.engine == EngineName::Memory,
     }
 }
 

@@ -165,13 +165,14 @@ impl EventRelay {
     async fn publish_after(
         &self,
         context: &jetstream::Context,
-        Opened { stream, own, mut end, later }: Opened,
+        Opened { stream, own, mut end, later, parted }: Opened,
     ) -> Result<std::convert::Infallible, Stop> {
         let (stream, mut checked_at) = (&stream, Instant::now());
         let mut messages = Messages {
             publisher: self.shared.publisher(&self.held),
             cluster: own.cluster,
             is_pipelined: false,
+            parted,
             incarnation: self.boundary.incarnation,
             bytes_max: self.bytes_max(&stream.cached_info().config),
         };
@@ -192,6 +193,7 @@ impl EventRelay {
             {
                 messages.is_pipelined = !in_flight.is_empty();
                 let position = position_from_message(&event.position.unwrap_or_default());
+                messages.parted = parted.filter(|_| later.last() > Some(&position));
                 if later.contains(&position) {
                     // The checkpoint must not pass messages that are not acknowledged.
                     if messages.is_pipelined {

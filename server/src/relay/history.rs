@@ -156,10 +156,7 @@ impl EventRelay {
         let Some(imported_to) = imported_to.filter(|to| first.is_some_and(|first| first <= *to)) else {
             return Ok(Position::START);
         };
-        let chosen = entries(self.shared.recovery.resume_after.as_deref())
-            .filter_map(|entry| entry.parse::<Origin>().ok())
-            .find(|chosen| chosen.incarnation == incarnation && chosen.position <= history.head);
-        chosen.map(|chosen| chosen.position).ok_or_else(|| {
+        self.chosen_beginning(history).ok_or_else(|| {
             Stop::Stuck(format!(
                 "the boundary was restored or imported, and the stream {} has removed the messages that would show which of its \
                  events it has had. Restart all nodes with nats.resume_after = \"{incarnation}/{imported_to}\" to publish only later \
@@ -167,6 +164,14 @@ impl EventRelay {
                 self.stream
             ))
         })
+    }
+
+    /// By `nats.resume_after`.
+    pub(super) fn chosen_beginning(&self, history: &History) -> Option<Position> {
+        entries(self.shared.recovery.resume_after.as_deref())
+            .filter_map(|entry| entry.parse::<Origin>().ok())
+            .find(|chosen| chosen.incarnation == self.boundary.incarnation && chosen.position <= history.head)
+            .map(|chosen| chosen.position)
     }
 
     async fn first_event(&self) -> Result<Option<Position>, Stop> {

@@ -19,6 +19,9 @@ pub(super) const CLUSTER: &str = "Tidemark-Cluster";
 /// The epoch of the publisher's lease, which is an event id of its cluster.
 pub(super) const EPOCH: &str = "Tidemark-Epoch";
 
+/// The number of the last message of another history, as long as that has scheduled events which this one has yet to pass.
+pub(super) const PARTED: &str = "Tidemark-Parted";
+
 /// When an event has happened.
 pub(super) const DATE: &str = "Tidemark-Date-Ms";
 
@@ -153,6 +156,8 @@ pub(super) struct Messages {
     pub(super) cluster: ClusterIdentity,
     /// Whether the previous message is not acknowledged yet.
     pub(super) is_pipelined: bool,
+    /// For [`PARTED`].
+    pub(super) parted: Option<u64>,
     pub(super) incarnation: EventId,
     /// Of headers and payload together.
     pub(super) bytes_max: usize,
@@ -218,6 +223,7 @@ impl Messages {
                 headers.insert(async_nats::header::NATS_EXPECTED_LAST_MESSAGE_ID, origin(end.position));
             }
         }
+        self.parted.into_iter().for_each(|number| headers.insert(PARTED, number.to_string()));
         headers.insert(CLUSTER, self.cluster.to_string());
         headers.insert(POSITION, origin(position));
         headers.insert("Tidemark-Previous", origin(end.position));
@@ -286,6 +292,7 @@ mod tests {
                 publisher,
                 cluster: ClusterIdentity::new([1; 16], None),
                 is_pipelined: true,
+                parted: None,
                 incarnation: EventId::ZERO,
                 bytes_max,
             }
@@ -346,6 +353,7 @@ mod tests {
             publisher,
             cluster: ClusterIdentity::new([1; 16], None),
             is_pipelined: true,
+            parted: None,
             incarnation: origin.incarnation,
             bytes_max: 1_000,
         };

@@ -60,11 +60,13 @@ pub struct Options {
     pub missing_stream: MissingStream,
 }
 
-/// What an operator has decided after a recovery. The fields are the settings of `nats`.
+/// What an operator has decided after a recovery. The texts are the settings of `nats`.
 #[derive(Default)]
 pub(crate) struct Recovery {
     pub(crate) take_over: Option<String>,
     pub(crate) resume_after: Option<String>,
+    /// With the engine `memory`, each start begins another cluster.
+    pub(crate) is_volatile: bool,
 }
 
 fn entries(setting: Option<&str>) -> impl Iterator<Item = &str> {

@@ -20,6 +20,9 @@ use super::{
 
 const MARK: &str = "[Tidemark cluster ";
 
+/// In place of a token: the owner keeps nothing, and the next such cluster may have its streams.
+const VOLATILE: u64 = u64::MAX;
+
 /// A bucket that is down stops no relay.
 const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
 
@@ -68,7 +71,8 @@ impl EventRelay {
                 "this cluster is superseded, so its streams belong to its successor: append there".to_owned(),
             ));
         }
-        Ok(Owner { cluster: api.reads().cluster_identity(), token: row.token })
+        let token = if self.shared.recovery.is_volatile { VOLATILE } else { row.token };
+        Ok(Owner { cluster: api.reads().cluster_identity(), token })
     }
 
     /// Makes this cluster the owner of the stream, if it may be.
@@ -97,8 +101,10 @@ impl EventRelay {
             return Ok(());
         }
         let name = owner.map_or("unknown".to_owned(), |owner| owner.to_string());
-        let permit = format!("{name}:{}", own.cluster);
-        if !entries(self.shared.recovery.take_over.as_deref()).any(|entry| entry == permit) {
+        let is_volatile = own.token == VOLATILE;
+        let permit = if is_volatile { format!("{name}:memory") } else { format!("{name}:{}", own.cluster) };
+        let is_restart = is_volatile && marked.is_some_and(|marked| marked.token == VOLATILE);
+        if !is_restart && !entries(self.shared.recovery.take_over.as_deref()).any(|entry| entry == permit) {
             let refusal = format!(
                 "the stream {} belongs to another cluster ({name}). If this one is a copy or was replaced, unset nats.url or use \
                  another NATS account. To stop that cluster's relays and continue its streams here, restart all nodes with \

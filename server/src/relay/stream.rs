@@ -39,6 +39,8 @@ pub(super) struct Opened {
     pub(super) end: End,
     /// Events after `end` that it already has.
     pub(super) later: BTreeSet<Position>,
+    /// The number of the last message of the history that has published those.
+    pub(super) parted: Option<u64>,
 }
 
 impl EventRelay {
@@ -53,13 +55,22 @@ impl EventRelay {
         let (info, last) = (stream.cached_info(), self.last_message(&stream).await?);
         let own_last = last.as_ref().map(|last| self.own_position(last, &history)).transpose()?.flatten();
         self.claim(context, info, last.as_ref(), &history).await?;
+        let parted = last.as_ref().and_then(|last| {
+            if own_last.is_some() { message::header(last, message::PARTED) } else { Some(last.sequence) }
+        });
         let last = last.map(|last| last.sequence);
         // A message may have come between the two questions.
         let sequence = info.state.last_sequence.max(last.unwrap_or(0));
         if let Some(known) = known {
             self.check_messages(&stream, known, sequence, &history).await?;
         }
-        let Overlap { up_to, later } = match last.filter(|_| own_last.is_none()) {
+        let Overlap { up_to, later } = match parted {
+            Some(parted) if own_last.is_some() => {
+                // The checkpoint may have passed the scheduled events since.
+                let then =
+                    History { checkpoint: Position::START, timeline: history.timeline.clone(), ..history };
+                Overlap { up_to: own_last, ..self.overlap(&stream, parted, &then).await? }
+            }
             Some(last) => {
                 tracing::warn!(
                     stream = self.stream,
@@ -79,6 +90,10 @@ impl EventRelay {
             Resume::AtMostAfter(_) if published == Position::START && own_last.is_none() => {
                 self.beginning(&history).await?.max(kept)
             }
+            // Events were skipped, so the stream's numbers count none.
+            Resume::AtMostAfter(position) if self.chosen_beginning(&history) > Some(Position::START) => {
+                position.max(kept)
+            }
             Resume::AtMostAfter(position) => {
                 self.nth_event(sequence).await?.map_or(position, |nth| nth.min(position)).max(kept)
             }
@@ -87,7 +102,7 @@ impl EventRelay {
             tracing::warn!(stream = self.stream, after = %position, %published, "a relay publishes again what its stream lacks");
         }
         // Events that the boundary has removed cannot come again. The next message names the last of them, which shows the gap.
-        Ok(Opened { stream, own, end: End { sequence, position: position.max(removed_to) }, later })
+        Ok(Opened { stream, own, end: End { sequence, position: position.max(removed_to) }, later, parted })
     }
 
     async fn find_or_create(

@@ -217,8 +217,9 @@ async fn the_streams_follow_a_take_over_of_the_archive_and_its_undoing() {
 async fn a_take_over_among_copies_leaves_the_streams_of_production_alone() {
     each(async |world, live| {
         live.run("archive start && tidemark backup --to backup").await;
+        live.run("archive flush && tidemark archive stop && cp -r bucket/0 other").await;
         let first = world.restored(|config| config.archive.url = world.bucket("other")).await;
-        first.run("archive start").await;
+        first.run("archive start --take-over --yes").await;
         let mut second = world.restored(|config| config.archive.url = world.bucket("other")).await;
         second.run("archive start --take-over --yes").await;
         second.restart(|_| {}).await;
@@ -272,13 +273,55 @@ async fn a_restored_boundary_publishes_what_its_stream_lacks_or_asks_where_to_be
         live.run("restore backup --boundary orders && tidemark put orders b").await;
         world.has(&format!("as{lost}nb")).await;
 
+        // The stream will have fewer numbers than the boundary has events.
+        live.restart(|config| config.nats.url = None).await;
+        live.put(&"u".repeat(60)).await;
         live.run("backup --to backup").await;
         live.delete().await;
+        live.restart(|config| config.nats.url = Some(world.server.url())).await;
         world.stream().await.purge().await.unwrap();
         live.run("restore backup --boundary orders && tidemark put orders c").await;
         let after = live.stops("nats.resume_after").await;
         live.restart(|config| config.nats.resume_after = after).await;
         world.has("c").await;
+        // For the checkpoint.
+        tokio::time::sleep(Duration::from_millis(1_500)).await;
+        live.cluster.stop_node(0).await;
+        world.stream().await.purge().await.unwrap();
+        live.restart(|_| {}).await;
+        live.put("d").await;
+        world.has("d").await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_scheduled_event_of_both_histories_is_not_repeated_after_a_restart() {
+    each(async |world, live| {
+        live.run("put orders s --in 6s && tidemark backup --to backup").await;
+        let mut copy = world.restored(|_| {}).await;
+        copy.put("x").await;
+        let permit = copy.stops("belongs to another cluster").await;
+        world.has("as").await;
+        copy.restart(|config| config.nats.take_over = permit).await;
+        world.has("asx").await;
+        copy.restart(|_| {}).await;
+        copy.put("y").await;
+        world.has("asxy").await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_in_memory_continues_the_stream_of_its_previous_start() {
+    each(async |world, mut live| {
+        live.cluster.stop_node(0).await;
+        world.context.delete_stream(STREAM).await.unwrap();
+        for (event, all) in [("x", "x"), ("y", "xy")] {
+            live.restart(|config| config.engine = tidemark_node::config::Engine::Memory).await;
+            live.run(&format!("boundary create orders && tidemark put orders {event}")).await;
+            world.has(all).await;
+        }
     })
     .await;
 }
