@@ -54,6 +54,7 @@ pub struct Archive {
     patience: Duration,
     persistence: Option<Persistence>,
     pub(super) site: Option<[u8; 16]>,
+    pub(super) place: String,
     pub(super) operator: String,
 }
 
@@ -85,6 +86,7 @@ impl Archive {
             patience: PATIENCE_DEFAULT,
             persistence: None,
             site: None,
+            place: String::new(),
             operator: String::new(),
         }
     }
@@ -111,6 +113,12 @@ impl Archive {
     #[must_use]
     pub fn at_site(self, founders: [u8; 16]) -> Self {
         Self { site: Some(founders), ..self }
+    }
+
+    /// The same archive, which knows its bucket and prefix, or its directory.
+    #[must_use]
+    pub fn at_place(self, place: String) -> Self {
+        Self { place, ..self }
     }
 
     /// The same archive, whose promotions name this user.

@@ -67,6 +67,9 @@ pub struct Standby {
     confirmed_at: Option<Instant>,
     end: u64,
     current_at: Option<Instant>,
+    obstacle: String,
+    /// The latest step has failed for a reason that a promotion would remove.
+    waits_for_base: bool,
     file: StandbyFile,
     written: StandbyFile,
     flushed_at: Instant,
@@ -99,6 +102,8 @@ impl Standby {
             confirmed_at: None,
             end: 0,
             current_at: None,
+            obstacle: String::new(),
+            waits_for_base: false,
             file: StandbyFile { founders: Bytes::copy_from_slice(&founders), ..written.clone() },
             written,
             flushed_at,
@@ -118,7 +123,7 @@ impl Standby {
 
     /// Tells `archive promote`, from the next step on, why the node could not start as a member. Empty: it could.
     pub fn set_obstacle(&mut self, obstacle: String) {
-        self.file.obstacle = obstacle;
+        self.obstacle = obstacle;
     }
 
     /// Makes the state of a stopped standby that of a new cluster, without the archive. It can be repeated after a crash.
@@ -146,7 +151,10 @@ impl Standby {
     /// It can be repeated after any error except those of the state and the directory.
     pub async fn step(&mut self) -> Result<Step> {
         self.write_file()?;
+        self.waits_for_base = false;
         let step = self.advance().await;
+        let failure = step.as_ref().err().filter(|_| !self.waits_for_base);
+        self.file.obstacle = failure.map_or_else(|| self.obstacle.clone(), ToString::to_string);
         self.write_file().and(step)
     }
 
@@ -279,6 +287,7 @@ impl Standby {
         let base =
             tip.manifest.bases.last().filter(|base| base.record > at || is_broken && self.reloaded_at != at);
         let Some(base) = base else {
+            self.waits_for_base = obstacle.is_none();
             return Err(obstacle.unwrap_or_else(|| {
                 Error::Refused(
                     late.unwrap_or_else(|| format!("timeline {} needs a new base first", newest.id)),

@@ -163,6 +163,8 @@ async fn a_day_of_records_delays_neither_a_returning_node_nor_a_take_over() {
     let third = archive.take_over(archive.tip(0).await.unwrap(), "third", POLICY).await.unwrap();
     assert_eq!(third.timeline().first_record, 86_401);
     assert!(began.elapsed() < 30 * LATENCY, "{:?}", began.elapsed());
+    *store.2.lock() = u32::MAX;
+    assert_eq!(archive.tip_for("first", &row).await.unwrap().timeline().id, 2, "also without a listing");
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,6 +11,9 @@ use super::{Archive, Error, Result, Tip};
 /// A running writer leaves a second between records, unless it is catching up.
 const ATTEMPTS: usize = 100;
 
+/// A writer reports every five seconds, and writes faster than once a second only for flushes and backlogs.
+const UNREPORTED_MAX: u64 = 32;
+
 /// As in `ArchiveStatus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
@@ -41,14 +44,22 @@ impl Archive {
     /// the cluster's last record, so that takes three requests, however long it is.
     pub async fn tip_for(&self, cluster_identity: &str, row: &ArchiveRow) -> Result<Tip> {
         let reported = row.report.as_ref().map_or(0, |report| report.record);
-        if let Some(number) = self.highest_on_page(reported + 1).await?
-            && let Ok(record) = self.record(number).await
-            && record.content.timeline > row.timeline
-            && let Ok(tip) = self.tip_at(record).await
-            && matches!(tip.check_owner(cluster_identity, row), Err(Error::Superseded(_)))
-        {
-            return Ok(tip);
+        let listed = self.highest_on_page(reported + 1).await;
+        let candidates = match &listed {
+            Ok(highest) => Vec::from_iter(*highest),
+            // A store may serve objects while it fails to list them.
+            Err(_) => Vec::from_iter(reported + 1..=reported + UNREPORTED_MAX),
+        };
+        for number in candidates {
+            let Ok(record) = self.record(number).await else { break };
+            if record.content.timeline > row.timeline
+                && let Ok(tip) = self.tip_at(record).await
+                && matches!(tip.check_owner(cluster_identity, row), Err(Error::Superseded(_)))
+            {
+                return Ok(tip);
+            }
         }
+        listed?;
         self.tip(reported).await
     }
 
@@ -61,6 +72,11 @@ impl Archive {
                 .await
                 .is_ok_and(|record| record.content.cluster_identity == cluster_identity);
         Ok((!is_own).then_some(last))
+    }
+
+    /// Whether `timeline` was written elsewhere. Ending it here has not stopped its cluster.
+    pub fn is_copy(&self, timeline: &ArchiveTimeline) -> bool {
+        !timeline.place.is_empty() && timeline.place != self.place
     }
 
     /// Whether a cluster with the configuration of [this site](Self::at_site) has written `timeline`, or was promoted to it.
@@ -110,6 +126,7 @@ impl Archive {
                 first_record: tip.record.number + 1,
                 cluster_identity: cluster_identity.to_owned(),
                 promotion: promotion(&tip)?,
+                place: self.place.clone(),
                 sites: self.site.iter().map(|site| Bytes::copy_from_slice(site)).collect(),
             });
             let first = ArchiveRecord {

@@ -95,6 +95,7 @@ impl Writer {
         }
         if let Some(own) = manifest.timelines.last_mut() {
             own.cluster_identity.clone_from(&cluster_identity);
+            own.place.clone_from(&archive.place);
             let site = archive.site.map(|site| Bytes::copy_from_slice(&site));
             own.sites.extend(site.filter(|site| own.sites.len() < SITES_MAX && !own.sites.contains(site)));
         }

@@ -26,6 +26,7 @@ def checks(drill: Drill) -> None:
     drill.site("nowhere").fails(*PROMOTE, saying="no standby")
     standby.fails(*PROMOTE, "--id-token=typo", saying="id_token")
     standby.fails(*PROMOTE, "--tls-certificate=absent.pem", "--tls-key=absent.key", saying="absent.pem")
+    standby.fails(*PROMOTE, "--traces-endpoint=https://127.0.0.1:1", "--traces-ca=absent.pem", saying="[traces]")
     standby.kill()
     host, port = standby.address_of(1).split(":")
     with socket.create_server((host, int(port))):
@@ -33,6 +34,12 @@ def checks(drill: Drill) -> None:
         until("the standby finds its port taken", lambda: "could not be a member" in standby.log())
         assert standby.probe("/readyz") == {503}
         standby.fails(*PROMOTE, saying=port)
+    standby.kill()
+    drill.new_key(drill.directory / "other.key")
+    standby.launch("--archive-key-file=../other.key")
+    until("the standby lacks the key", lambda: drill.key_id in standby.log())
+    standby.fails(*PROMOTE, saying=drill.key_id)
+    standby.kill()
     standby.start().kill()
     for number in range(3):
         primary.put(f"n={number}", f"name=person-{number}")

@@ -1,12 +1,12 @@
 //! Decides whether this node may serve, or whether another cluster has taken its place (ADR 055).
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, io::ErrorKind, time::Duration};
 
 use tidemark_proto::text::archive as text;
 use tidemark_raft::archive::{Archive, Error, Tip};
 use tidemark_state_machine::{
     catalog::archive::{ArchiveRow, ArchiveState},
-    seeded,
+    read, seeded,
     timeline::Timeline,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -89,7 +89,12 @@ impl Archiver {
             Ok(tip) if is_started => drop(self.check_owner(tip, row).await),
             Ok(tip) => self.check_not_wiped(&archive, &tip).await,
             Err(Error::Empty) => {}
-            Err(Error::Store { .. }) => return Finding::Unreachable,
+            // A record that is listed but refused may be under a key of the bucket that only the successor has.
+            Err(Error::Store { action, source, .. })
+                if action == "list" || source.kind() != ErrorKind::PermissionDenied =>
+            {
+                return Finding::Unreachable;
+            }
             Err(error) => {
                 if let Some(number) =
                     archive.unexplained(&identity, reported(&self.row())).await.unwrap_or(Some(u64::MAX))
@@ -106,13 +111,21 @@ impl Archiver {
         else {
             return;
         };
+        // An earlier release has let such a cluster serve, and an upgrade must not stop one that has data.
+        if earlier.sites.is_empty()
+            && self.raft.database().snapshot().is_ok_and(|view| {
+                read::boundaries(&*view, None, 2).is_ok_and(|page| page.boundaries.len() > 1)
+            })
+        {
+            return;
+        }
         // Another member may have started the archive just now.
         let _ = self.raft.read_barrier(Instant::now() + STEP_TIMEOUT).await;
         if self.row().timeline == 0 && earlier.cluster_identity != self.reads.cluster_identity().to_string() {
             self.own.exit.send_replace(Some(format!(
                 "this cluster began empty, but one with its configuration has had timeline {} of the archive, which now belongs to {}. \
-                 Empty the data directory, and then run `tidemark restore --archive` or start a standby; for a new cluster, choose \
-                 another archive.url or id_token",
+                 If it is meant to be a new cluster, choose another archive.url. Otherwise move its data directory away, and run \
+                 `tidemark restore --archive` or start a standby",
                 earlier.id,
                 text::owner(&tip.timeline())
             )));

@@ -172,7 +172,11 @@ impl Archiver {
     }
 
     async fn check_owner(&self, tip: Tip, row: &ArchiveRow) -> Result<Tip, Error> {
-        let owned = tip.check_owner(&self.identity().await, row);
+        // A promoted node without a quorum never gets its nonce, and must still learn of a second promotion.
+        let known = self.reads.cluster_identity().to_string();
+        let identity =
+            if tip.timeline().cluster_identity.starts_with(&known) { self.identity().await } else { known };
+        let owned = tip.check_owner(&identity, row);
         if let Err(Error::Superseded(_)) = owned {
             let event = ArchiveEvent::Superseded { token: row.token };
             if self.record(event, Bytes::new(), Instant::now() + STEP_TIMEOUT).await.is_err() {
@@ -190,6 +194,7 @@ impl Archiver {
         }
         let mut timelines = self.survey(&row).await?.manifest().timelines.clone();
         timelines.pop();
+        timelines.retain(|timeline| self.archive().is_ok_and(|archive| !archive.is_copy(timeline)));
         Ok(timelines)
     }
 

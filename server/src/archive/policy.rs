@@ -88,7 +88,7 @@ impl Archiver {
                 let accept = |tip: &Tip| match &*self.lacking_erasures(tip)? {
                     all @ [first, ..] if !request.undo_erasures => Err(Error::Refused(format!(
                         "a take-over would undo {}, beginning with {first}: first run `tidemark erase --replay FILE --yes` on this \
-                         cluster, or keep the values with --undo-erasures",
+                         cluster. Add --undo-erasures to keep the values, or if the replay skips a boundary that this cluster lacks",
                         counted(all.len() as u64, "erasure")
                     ))),
                     _ => Ok(()),

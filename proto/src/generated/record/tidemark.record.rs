@@ -2055,6 +2055,9 @@ pub struct ArchiveTimeline {
     /// The cluster ids that the configurations of its writers give. They outlast a restore and a loss of all disks.
     #[prost(bytes = "bytes", repeated, tag = "6")]
     pub sites: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// The bucket and prefix, or the directory, as its latest writer knew it. A copy of the archive is elsewhere.
+    #[prost(string, tag = "7")]
+    pub place: ::prost::alloc::string::String,
 }
 /// All that standbys need to found one cluster.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -2,11 +2,13 @@
 
 use tidemark_raft::environment::{Clock, SystemClock};
 
+use super::files;
 use crate::{
     access::certificate_expiries_ms,
     config::Config,
     node::{
-        StartError, addresses::bind_if_set, certificate_files, descriptors::Descriptors, options::nats_source,
+        StartError, addresses::bind_if_set, certificate_files, descriptors::Descriptors,
+        options::nats_source, telemetry,
     },
     relay,
 };
@@ -31,6 +33,12 @@ pub(super) async fn check_files(config: &Config) -> Result<(), String> {
     if let Ok(Some(own)) = certificate_files::load(config) {
         let host = config.member_address().map(|address| &*address.host);
         own.reload(&own, host).map_err(|error| format!("peer_tls: {error}"))?;
+    }
+    telemetry::start(config, config.node_id()).map(drop).map_err(|error| error.to_string())?;
+    for file in
+        [&config.nats.tls_ca, &config.nats.tls_certificate, &config.nats.tls_key].into_iter().flatten()
+    {
+        files::read("a file of [nats],", file).await.map_err(|error| error.to_string())?;
     }
     let Some(source) = nats_source(config) else { return Ok(()) };
     relay::check_source(&source).await.map_err(|error| error.to_string())

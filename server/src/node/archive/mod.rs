@@ -12,13 +12,13 @@ mod standby;
 use std::{fmt::Display, future::pending, io, sync::Arc};
 
 use tidemark_raft::{
-    archive::{Archive, Error, KeySource, Store},
+    archive::{Archive, Error, KeySource, RESPONSE_TIMEOUT, Store},
     backup::RestoreError,
     cluster_id,
     environment::{SystemClock, SystemRandom},
     error::StartError as GroupError,
 };
-use tokio::sync::watch;
+use tokio::{sync::watch, task::spawn_blocking, time::timeout};
 
 use self::{directory::Directory, files::KeyFile};
 pub use self::{
@@ -49,7 +49,13 @@ pub async fn open(config: &Config) -> Result<Archive, Error> {
         Some(_) => Arc::new(s3::Bucket::open(settings.clone(), bytes_max).await.map_err(refused)?),
         _ => Arc::new(Directory { root: url.into(), bytes_max }),
     };
-    Ok(Archive::new(store, Arc::new(keys), Arc::new(SystemClock::default()), Arc::new(SystemRandom)))
+    // A mount that hangs must not keep the node from starting.
+    let path = url.clone();
+    let directory = timeout(RESPONSE_TIMEOUT, spawn_blocking(|| std::fs::canonicalize(path))).await;
+    let directory = directory.ok().and_then(|done| Some(done.ok()?.ok()?.display().to_string()));
+    let place = directory.unwrap_or_else(|| url.trim_end_matches('/').to_owned());
+    Ok(Archive::new(store, Arc::new(keys), Arc::new(SystemClock::default()), Arc::new(SystemRandom))
+        .at_place(place))
 }
 
 /// What a promotion of the standbys with this configuration names.

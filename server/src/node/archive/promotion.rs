@@ -12,7 +12,7 @@ use tidemark_raft::{
     error::StartError,
     vfs::RealVfs,
 };
-use tidemark_state_machine::seeded;
+use tidemark_state_machine::{command::FEATURE_LEVEL_SITES, seeded};
 
 use super::{fitness, founders, refused};
 use crate::config::Config;
@@ -83,6 +83,17 @@ pub async fn promote(
             )));
         }
         warnings.extend((!is_standby).then(|| format!("{unchecked}: run this where a standby runs")));
+        if is_standby && file.is_none() {
+            let level = tip.record().feature_level;
+            if level >= FEATURE_LEVEL_SITES {
+                return Err(refused(format!(
+                    "the standby in {dir} needs a release with feature level {level}: restart it with one first"
+                )));
+            }
+            warnings.push(
+                "the standby runs an earlier release, which cannot be checked: see its /readyz".to_owned(),
+            );
+        }
         check_standbys(&archive, &tip, config, file.as_ref()).await.map_err(|error| {
             with_last_resort(refused(format!(
                 "nothing was promoted, because a standby could not start: {error}. Repair that, or add --force if most standbys are ready"
