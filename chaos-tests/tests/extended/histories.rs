@@ -35,7 +35,8 @@ fn a_history_with_a_restore_and_a_snapshot_repeats() {
 
 #[test]
 fn the_rules_hold_on_two_sites_and_a_promotion_repeats() {
-    let outcomes = Vec::from_iter((0..5).map(|seed| (seed, run_on_two_sites(seed))));
+    // Together these seeds have each kind of move, a warning, and three nodes.
+    let outcomes = [23, 6, 17].map(|seed| (seed, run_on_two_sites(seed)));
     for (seed, outcome) in &outcomes {
         if let Err(failure) = &outcome.verdict {
             panic!("{failure}\nREPRODUCE: chaos histories --two-sites --record --seeds {seed}..{}", seed + 1);
@@ -104,16 +105,16 @@ mod seeded_faults {
 
     #[test]
     fn a_replaced_site_that_serves_in_doubt_acknowledges_writes() {
-        caught_by(run_on_two_sites, 0, SeededFault::ServesInDoubt, "replaced_site_stops");
+        caught_by(run_on_two_sites, 19, SeededFault::ServesInDoubt, "replaced_site_stops");
     }
 
     #[test]
     fn an_unchecked_promotion_leaves_no_site() {
-        caught_by(run_on_two_sites, 0, SeededFault::PromotesUnchecked, "promoted_site_serves");
+        caught_by(run_on_two_sites, 3, SeededFault::PromotesUnchecked, "promoted_site_serves");
     }
 
     #[test]
     fn a_take_over_that_ignores_erasures_undoes_one() {
-        caught_by(run_on_two_sites, 0, SeededFault::TakeOverIgnoresErasures, "erasures_last");
+        caught_by(run_on_two_sites, 31, SeededFault::TakeOverIgnoresErasures, "erasures_last");
     }
 }

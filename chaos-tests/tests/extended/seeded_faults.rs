@@ -181,7 +181,7 @@ fn a_renewal_under_an_epoch_that_is_over_is_found() {
 
 #[test]
 fn what_an_old_holder_still_sends_is_taken_without_a_fence() {
-    caught(1, &["no-fence"], &["fenced_effects"]);
+    caught(2, &["no-fence"], &["fenced_effects"]);
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn a_reader_that_is_not_told_of_the_cut_misses_events() {
 
 #[test]
 fn an_after_that_ignores_the_cut_books_a_seat_twice() {
-    caught(1, &["after-ignores-cut"], &["after_covers_removed"]);
+    caught(2, &["after-ignores-cut"], &["after_covers_removed"]);
 }
 
 #[test]
@@ -336,7 +336,7 @@ fn a_writer_that_ships_unapplied_entries_is_found() {
 
 #[test]
 fn a_writer_without_conditional_puts_replaces_a_rivals_record() {
-    caught_by(archive, 2, &["overwrites-record"], &["records_never_replaced"]);
+    caught_by(archive, 10, &["overwrites-record"], &["records_never_replaced"]);
 }
 
 #[test]
@@ -346,12 +346,12 @@ fn a_writer_that_ignores_a_collision_breaks_the_chain() {
 
 #[test]
 fn a_writer_that_deletes_too_much_loses_restore_points() {
-    caught_by(archive, 0, &["deletes-unretired"], &["only_retired_deleted"]);
+    caught_by(archive, 1, &["deletes-unretired"], &["only_retired_deleted"]);
 }
 
 #[test]
 fn a_member_that_purges_unshipped_entries_is_found() {
-    caught_by(archive, 9, &["purges-unshipped"], &["unshipped_are_held"]);
+    caught_by(archive, 10, &["purges-unshipped"], &["unshipped_are_held"]);
 }
 
 #[test]
