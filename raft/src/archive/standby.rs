@@ -38,6 +38,9 @@ const SURVEY_INTERVAL: Duration = Duration::from_secs(5);
 /// Bounds what is replayed again after a crash.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(30);
 
+/// A crash takes the standby back to its last flush, so its file has that record, and a promotion reads all later ones.
+const UNFLUSHED_MAX: u64 = 256;
+
 /// How long indexes are built between two looks at the archive.
 const INDEX_TIME: Duration = Duration::from_millis(250);
 
@@ -91,7 +94,8 @@ impl Standby {
         }
         let databases = target.open_databases()?;
         let (replay, written) = (resume(&databases, level_max)?, read_standby_file(dir)?.unwrap_or_default());
-        let flushed_at = Instant::now();
+        databases.current().flush()?;
+        let (flushed_at, cursor) = (Instant::now(), replay.as_ref().map(|replay| replay.cursor.clone()));
         Ok(Self {
             archive,
             target,
@@ -104,7 +108,7 @@ impl Standby {
             current_at: None,
             obstacle: String::new(),
             waits_for_base: false,
-            file: StandbyFile { founders: Bytes::copy_from_slice(&founders), ..written.clone() },
+            file: StandbyFile { founders: Bytes::copy_from_slice(&founders), cursor, ..written.clone() },
             written,
             flushed_at,
             reloaded_at: 0,
@@ -159,7 +163,6 @@ impl Standby {
     }
 
     fn write_file(&mut self) -> Result<()> {
-        self.file.cursor = self.replay.as_ref().map(|replay| replay.cursor.clone());
         if self.file != self.written {
             standby_file::write(&self.target.data_dir, &self.file)?;
             self.written = self.file.clone();
@@ -251,9 +254,14 @@ impl Standby {
             replay.scrub(&self.databases)?;
             tracing::info!(scrub, "the standby has scrubbed its files");
         }
-        if self.flushed_at.elapsed() >= FLUSH_INTERVAL && replay.db.is_flush_worthwhile() {
+        let is_far = self
+            .file
+            .cursor
+            .as_ref()
+            .is_none_or(|flushed| replay.cursor.record > flushed.record + UNFLUSHED_MAX);
+        if self.flushed_at.elapsed() >= FLUSH_INTERVAL && (is_far || replay.db.is_flush_worthwhile()) {
             replay.db.flush()?;
-            self.flushed_at = Instant::now();
+            (self.flushed_at, self.file.cursor) = (Instant::now(), Some(replay.cursor.clone()));
         }
         if replay.backfill.is_none() && replay.cursor.record >= self.end {
             self.current_at = self.current_at.max(self.confirmed_at);
@@ -312,6 +320,7 @@ impl Standby {
         let replay = plan.run_at_level(Arc::clone(&fresh.db) as Arc<dyn Db>, self.level_max, &drop).await?;
         commit_cursor(&replay, Batch::new(), Durability::Flushed)?;
         self.databases.switch(fresh)?;
+        self.file.cursor = Some(replay.cursor.clone());
         (self.replay, self.confirmed_at, self.current_at) = (Some(replay), None, None);
         self.databases.destroy_replaced()?;
         Ok(())
