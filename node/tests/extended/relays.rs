@@ -98,8 +98,15 @@ async fn events_go_into_one_stream_once_and_in_order_whoever_publishes() {
         save(&client, 0..100).await;
         wait_for_events(&server, 100).await;
         for round in 1..4 {
-            let (holder, status) = relay(&client).await.expect("somebody publishes");
-            assert_eq!((status.mode(), status.state()), (v1::RelayMode::Event, v1::RelayState::Running));
+            // A node that has just started may not reach the holder yet.
+            let found = std::cell::Cell::new(0);
+            wait_until("somebody publishes", async || {
+                let (holder, status) = relay(&client).await.unwrap_or_default();
+                found.set(holder);
+                (status.mode(), status.state()) == (v1::RelayMode::Event, v1::RelayState::Running)
+            })
+            .await;
+            let holder = found.get();
             cluster.stop_node(holder as usize - 1).await;
             save(&client, round * 100..(round + 1) * 100).await;
             wait_for_events(&server, (round + 1) * 100).await;
@@ -139,12 +146,15 @@ async fn events_go_on_after_nats_was_killed() {
             let killing = async {
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 server.kill();
+                // It gives its lease up soon afterwards, perhaps before the saves have ended.
+                wait_until("the relay says that it has no connection", async || {
+                    relay(&client)
+                        .await
+                        .is_some_and(|(_, status)| status.state() == v1::RelayState::Connecting)
+                })
+                .await;
             };
             tokio::join!(saving, killing);
-            wait_until("the relay says that it has no connection", async || {
-                relay(&client).await.is_some_and(|(_, status)| status.state() == v1::RelayState::Connecting)
-            })
-            .await;
             server.start_again().await;
             wait_for_events(&server, (round + 1) * 50).await;
         }
