@@ -53,6 +53,8 @@ pub async fn send(
 }
 
 /// The codec that passes bytes through.
+#[derive(Default)]
+#[non_exhaustive]
 pub struct Encoded;
 
 impl Codec for Encoded {

@@ -9,6 +9,7 @@ use super::{Part, import::imported_row, line, parts};
 
 /// What an import sends.
 #[derive(Debug, Default)]
+#[non_exhaustive]
 pub struct ImportContent {
     /// With the new name.
     pub definition: v1::BoundaryDefinition,

@@ -125,7 +125,7 @@ impl Call {
         // The services bound their answers.
         let mut client = tonic::client::Grpc::new(grpc).max_decoding_message_size(usize::MAX);
         let Ok(()) = client.ready().await;
-        client.streaming(request, path, Encoded).await
+        client.streaming(request, path, Encoded::default()).await
     }
 
     /// A request as protobuf.

@@ -31,7 +31,7 @@ impl<S: Site> Shop<'_, S> {
     pub(super) async fn transfer(&mut self) -> Done {
         let (old, new) = (self.boundary(), format!("shop_{}", self.next_number()));
         let file = self.copy(v1::TakeBackupRequest { boundary: old.clone(), ..Default::default() }).await?;
-        let ImportContent { definition, rows, indexes, finish, left_out } =
+        let ImportContent { definition, rows, indexes, finish, left_out, .. } =
             ImportContent::of(&file, &old, &new).map_err(|error| format!("export: {error}"))?;
         self.setup.boundary = new;
         let begun = self.administer(v1::BeginImportRequest { definition: Some(definition) }).await?;

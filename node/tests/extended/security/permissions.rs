@@ -30,8 +30,13 @@ pub async fn call(channel: Channel, rpc: &str, token: Option<&str>, message: Vec
     let (service, method) = rpc.rsplit_once('.').expect("a service and a method");
     let package = if service.contains('.') { "" } else { "tidemark.v1." };
     let path = format!("/{package}{service}/{method}").parse().expect("a path");
-    let answer =
-        grpc.streaming(request, path, Encoded).await?.into_inner().message().await?.unwrap_or_default();
+    let answer = grpc
+        .streaming(request, path, Encoded::default())
+        .await?
+        .into_inner()
+        .message()
+        .await?
+        .unwrap_or_default();
     // Both streams have an error in the same field.
     match v1::SaveEventsStreamResponse::decode(answer).map(|answer| answer.result) {
         Ok(Some(Saved::Error(error))) if rpc.ends_with("EventsStream") => Err(ApiError::from(error).into()),
