@@ -160,7 +160,7 @@ impl Schemas {
                             found.names.extend(spelling.new_names());
                             found.missed.push(spelt);
                         }
-                    } else if spelling.negates_unaware(&beside, budget)?
+                    } else if self.negates_unaware(&spelling, budget)?
                         && is_news(None, &spelling.criterion(), budget)?
                     {
                         for tag in spelling.ruled_out() {

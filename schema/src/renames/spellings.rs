@@ -148,6 +148,26 @@ impl Schemas {
         Ok(spellings)
     }
 
+    /// Whether a negation lacks a name. A name does not count if the criterion requires the field under another one.
+    pub(super) fn negates_unaware(
+        &self,
+        spelling: &Spelling<'_>,
+        budget: &mut Budget,
+    ) -> Result<bool, OverBudget> {
+        let mut lacking = Vec::from_iter(spelling.ruled_out());
+        for required in field_tags(spelling.original).filter(|tag| !is_negated(tag)) {
+            if lacking.is_empty() {
+                break;
+            }
+            let types = self.type_names(&spelling.event_type, budget)?;
+            let mut hidden = self.field_names(&types, &required.key, false, budget)?;
+            hidden.remove(&required.key);
+            budget.spend(hidden.len() * lacking.len())?;
+            lacking.retain(|tag| !hidden.iter().any(|name| overlap(name, &tag.key)));
+        }
+        Ok(!lacking.is_empty())
+    }
+
     /// The types that `criterion` selects although it excludes another of their names.
     pub(super) fn unmeant_types(
         &self,
@@ -200,32 +220,6 @@ impl Spelling<'_> {
             let names = self.others.get(&*tag.key).into_iter().flatten();
             names.map(move |name| Tag { key: name.clone(), operator, value: tag.value.clone() })
         })
-    }
-
-    /// Whether a negation lacks a name that its request has nowhere for this type.
-    pub(super) fn negates_unaware(
-        &self,
-        beside: &Beside<'_>,
-        budget: &mut Budget,
-    ) -> Result<bool, OverBudget> {
-        'names: for Tag { key: name, .. } in self.ruled_out() {
-            let parents = name.match_indices('.').map(|(dot, _)| &name[..dot]);
-            let others = parents.filter(|parent| !self.others.keys().any(|own| covers(parent, own)));
-            for known in once(&*name).chain(others) {
-                for ((key, _), criteria) in
-                    beside.range((known, "")..).take_while(|((key, _), _)| key.starts_with(known))
-                {
-                    for other in criteria {
-                        budget.spend(other.tags.len())?;
-                        if overlap(key, &name) && selects(other, &self.event_type) {
-                            continue 'names;
-                        }
-                    }
-                }
-            }
-            return Ok(true);
-        }
-        Ok(false)
     }
 
     /// `tag` under the chosen name.

@@ -40,6 +40,8 @@ fn conditions_lack_a_name_unless_they_ask_the_same_under_it() {
         ("ref=1; not ref exists and order=1", ""),
         ("not ref=1 and ref exists; not ref=1 and not order=1", ""),
         ("not status=failed", "state of Paid"),
+        ("n=1 and not status=failed; n=9 and state=x and status=x", "state of Paid"),
+        ("n=1 and not card.no=4; n=9 and no=5 and card.no=5", "no of Paid"),
         ("@type!=Placed", "the type Ordered"),
         ("card exists", "card.no of Paid, no of Paid"),
         ("name=a", ""),
