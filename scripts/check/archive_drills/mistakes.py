@@ -57,6 +57,11 @@ def checks(drill: Drill) -> None:
     primary.launch("--archive-superseded=serve")
     assert primary.start().ask("archive", "start", "--take-over")["undone_erasures"] == [erased["id"]]
     primary.fails("archive", "start", "--take-over", "--yes", saying=erased["id"])
+    primary.run("backup", "--to=unerased")
+    primary.run("erase", "--replay=../erasures.ndjson", "--yes")
+    primary.run("boundary", "delete", "payments", "--confirm=payments")
+    until("it is restored", lambda: primary.attempt("restore", "unerased", "--boundary=payments").returncode == 0)
+    primary.fails("archive", "start", "--take-over", "--yes", saying=erased["id"])
     primary.run("erase", "--replay=../erasures.ndjson", "--yes")
     primary.start_archive("--take-over", "--yes")
     standby.wait_for_exit()

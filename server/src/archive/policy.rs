@@ -104,12 +104,12 @@ impl Archiver {
         Ok((response, tip.timeline().token))
     }
 
-    /// The ids of the archive's erasures that this cluster has not finished.
+    /// The ids of the archive's erasures that are not in effect in this cluster.
     fn lacking_erasures(&self, tip: &Tip) -> Result<Vec<String>, Error> {
         let (db, mut lacking) = (self.raft.database(), Vec::new());
         for id in BTreeSet::from_iter(tip.erasures().map(|erasure| &erasure.id)) {
-            let is_finished = erasure::find(&*db, id)?.is_some_and(|row| row.finished_at.is_some());
-            lacking.extend((!is_finished && !seeded!(TakeOverIgnoresErasures)).then(|| id.clone()));
+            let is_in_effect = erasure::is_in_effect(&*db, id)?;
+            lacking.extend((!is_in_effect && !seeded!(TakeOverIgnoresErasures)).then(|| id.clone()));
         }
         Ok(lacking)
     }

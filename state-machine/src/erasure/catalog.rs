@@ -18,6 +18,7 @@ use crate::{
     read,
     scrub::{self, Scrubs},
     state::State,
+    timeline::Timeline,
 };
 
 const BEGUN: &str = "ErasureBegun";
@@ -83,6 +84,17 @@ pub fn lease_name(id: &str) -> LeaseName {
 pub fn find(source: &(impl Read + ?Sized), id: &str) -> Result<Option<ErasureRow>, Fault> {
     let key = tables::erasure_key(id);
     source.get(&key)?.map(|value| decode(&key, &value)).transpose()
+}
+
+/// Whether the erasure has finished, and no import under its boundary's name can have brought the values back since.
+pub fn is_in_effect(source: &(impl Read + ?Sized), id: &str) -> Result<bool, Fault> {
+    let Some(row) = find(source, id)?.filter(|row| row.finished_at.is_some()) else { return Ok(false) };
+    Ok(match crate::read::boundary_by_name(source, &row.name)? {
+        Some(later) if later.incarnation.get() != row.incarnation => {
+            later.state != BoundaryState::Importing && Timeline::read(source)?.imported_to(&later).is_none()
+        }
+        _ => true,
+    })
 }
 
 /// Visits erasures, the newest first, from the id `from` on if that is not empty.

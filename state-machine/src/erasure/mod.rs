@@ -19,7 +19,9 @@ mod tests;
 mod values;
 
 pub(crate) use catalog::is_about_erasure;
-pub use catalog::{ErasureEvent, ErasureRow, ErasureState, find, lease_name, state_of, visit_newest};
+pub use catalog::{
+    ErasureEvent, ErasureRow, ErasureState, find, is_in_effect, lease_name, state_of, visit_newest,
+};
 pub use id::{Reach, new_id, time_of};
 pub use kept::KEPT_CONDITION;
 pub use offline::{erase_offline, erase_offline_with, record_offline};

@@ -70,6 +70,7 @@ pub fn record_offline(db: &dyn Db, row: ErasureRow) -> Result<(), Fault> {
     let row = match find(db, &row.id)? {
         None => ErasureRow { incarnation, begun_at: at, finished_at: at, ..row },
         Some(known) => ErasureRow {
+            incarnation,
             events: known.events + row.events,
             contexts: known.contexts + row.contexts,
             dropped_events: known.dropped_events + row.dropped_events,

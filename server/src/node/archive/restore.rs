@@ -96,9 +96,7 @@ impl<'a> Restore<'a> {
         let mut replayed_erasures = 0;
         for request in &self.request.erasures {
             // The file may know erasures that the archive has missed.
-            let is_finished =
-                erasure::find(replay.database(), &request.id)?.is_some_and(|row| row.finished_at.is_some());
-            if !is_finished || later.contains(&*request.id) {
+            if !erasure::is_in_effect(replay.database(), &request.id)? || later.contains(&*request.id) {
                 let erased = clean_backup::erase(replay.database(), request);
                 erased.map_err(|error| refused(format!("cannot replay erasure {}: {error}", request.id)))?;
                 replayed_erasures += 1;
