@@ -165,6 +165,8 @@ async fn a_day_of_records_delays_neither_a_returning_node_nor_a_take_over() {
     assert!(began.elapsed() < 30 * LATENCY, "{:?}", began.elapsed());
     *store.2.lock() = u32::MAX;
     assert_eq!(archive.tip_for("first", &row).await.unwrap().timeline().id, 2, "also without a listing");
+    let stale = Archive::new(store, Arc::new(keys("b")), Arc::clone(&archive.clock), Arc::new(SystemRandom));
+    assert!(matches!(stale.tip_for("first", &row).await, Err(Error::Object { damage: Damage::Key(_), .. })));
 }
 
 #[tokio::test(start_paused = true)]

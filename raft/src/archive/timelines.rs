@@ -6,7 +6,7 @@ use tidemark_proto::{
     text::{archive as text, times::moment},
 };
 
-use super::{Archive, Error, Result, Tip};
+use super::{Archive, Damage, Error, Result, Tip};
 
 /// A running writer leaves a second between records, unless it is catching up.
 const ATTEMPTS: usize = 100;
@@ -51,7 +51,12 @@ impl Archive {
             Err(_) => Vec::from_iter(reported + 1..=reported + UNREPORTED_MAX),
         };
         for number in candidates {
-            let Ok(record) = self.record(number).await else { break };
+            let record = match self.record(number).await {
+                Ok(record) => record,
+                Err(Error::Object { damage: Damage::Missing, .. }) => break,
+                Err(error @ Error::Object { .. }) if listed.is_err() => return Err(error),
+                Err(_) => break,
+            };
             if record.content.timeline > row.timeline
                 && let Ok(tip) = self.tip_at(record).await
                 && matches!(tip.check_owner(cluster_identity, row), Err(Error::Superseded(_)))
