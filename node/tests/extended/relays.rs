@@ -77,7 +77,9 @@ async fn wait_for_events(server: &NatsServer, count: usize) {
 
 async fn relay(client: &Client) -> Option<(u64, v1::RelayStatus)> {
     let leases = client.list_leases().await.expect("listed");
-    let lease = leases.into_iter().find(|lease| lease.kind() == v1::LeaseKind::Relay)?;
+    let lease = leases
+        .into_iter()
+        .find(|lease| lease.kind() == v1::LeaseKind::Relay && lease.boundary != "others")?;
     Some((lease.node_id, lease.relay?))
 }
 

@@ -10,7 +10,7 @@ use async_nats::jetstream::{
     stream::{RawMessageErrorKind, Stream},
 };
 use futures::{TryStreamExt, future::try_join_all};
-use tidemark_proto::v1;
+use tidemark_proto::{text::figures::counted, v1};
 use tidemark_state_machine::{
     Fault, PositionReader, positions, read, stored_event::Event, timeline::Timeline,
 };
@@ -166,12 +166,54 @@ impl EventRelay {
         })
     }
 
+    /// Stops the relay if the cluster `predecessor` may have published events after `position` that the stream no longer shows.
+    pub(super) async fn check_unpublished(
+        &self,
+        history: &History,
+        position: Position,
+        predecessor: &str,
+    ) -> Result<(), Stop> {
+        // When a promotion is undone, the predecessor began with events of this cluster.
+        let with_own = !history.descends_from(predecessor)
+            && (history.checkpoint > Position::START || self.api()?.archiver().row().timeline > 2);
+        let doubtful = self.shared_events(history, position, history.head, with_own).await?;
+        let (Some(last), incarnation) = (doubtful.last(), self.boundary.incarnation) else { return Ok(()) };
+        Err(Stop::Stuck(format!(
+            "the stream {} has removed the messages that would show whether the cluster {predecessor} has published {} after \
+             {position}. Restart all nodes with nats.resume_after = \"{incarnation}/{last}\" if the consumers have had all, with \
+             \"{incarnation}/{position}\" if none, or with the last Tidemark-Position that they have handled",
+            self.stream,
+            counted(doubtful.len() as u64, "event")
+        )))
+    }
+
+    /// The events after `after` and up to `to` that another cluster has too.
+    pub(super) async fn shared_events(
+        &self,
+        history: &History,
+        after: Position,
+        to: Position,
+        with_own: bool,
+    ) -> Result<BTreeSet<Position>, Stop> {
+        let from = if after > history.removed_to { after } else { Position::START };
+        let (mut events, mut shared) = (self.positions(from, v1::Direction::Ascending)?, BTreeSet::new());
+        while let Some(position) = events.try_next().await?.filter(|position| *position <= to) {
+            shared.extend(
+                (position > after && (with_own || !history.has_assigned(position))).then_some(position),
+            );
+        }
+        Ok(shared)
+    }
+
     /// By `nats.resume_after`.
     pub(super) fn chosen_beginning(&self, history: &History) -> Option<Position> {
         entries(self.shared.recovery.resume_after.as_deref())
             .filter_map(|entry| entry.parse::<Origin>().ok())
-            .find(|chosen| chosen.incarnation == self.boundary.incarnation && chosen.position <= history.head)
+            .filter(|chosen| {
+                chosen.incarnation == self.boundary.incarnation && chosen.position <= history.head
+            })
             .map(|chosen| chosen.position)
+            .max()
     }
 
     async fn first_event(&self) -> Result<Option<Position>, Stop> {

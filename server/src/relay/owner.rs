@@ -5,10 +5,11 @@
 use std::{fmt, time::Duration};
 
 use async_nats::jetstream::{Context, message::StreamMessage, response::Response, stream::Info};
-use futures::FutureExt;
+use futures::{FutureExt, TryStreamExt};
 use serde_json::Value;
 use tidemark_proto::ClusterIdentity;
 use tidemark_state_machine::{catalog::archive::ArchiveState, command::FEATURE_LEVEL_NONCE};
+use tidemark_storage::Position;
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -28,6 +29,9 @@ const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
 
 /// NATS does not respond to a request that the user may not make.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A cluster of NATS waits up to four seconds for the servers of its streams.
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Owner {
@@ -75,17 +79,17 @@ impl EventRelay {
         Ok(Owner { cluster: api.reads().cluster_identity(), token })
     }
 
-    /// Makes this cluster the owner of the stream, if it may be.
-    pub(super) async fn claim(
+    /// Checks that this cluster may have the stream. Returns the other cluster that has it now, if any.
+    pub(super) async fn check_claim(
         &self,
         context: &Context,
         stream: &Info,
         last: Option<&StreamMessage>,
         history: &History,
-    ) -> Result<(), Stop> {
+    ) -> Result<Option<String>, Stop> {
         let (own, marked) = (history.own, Owner::of(stream));
         let owner = match (marked, last) {
-            (Some(marked), _) if marked == own => return Ok(()),
+            (Some(marked), _) if marked == own => return Ok(None),
             (Some(marked), _) => Some(marked.cluster),
             (None, Some(last)) => history.publisher_of(last),
             (None, None) if stream.state.last_sequence == 0 => Some(own.cluster),
@@ -98,9 +102,46 @@ impl EventRelay {
             if let Err(error) = self.mark(context, stream, own).await {
                 tracing::warn!(%error, "a relay continues without marking its stream");
             }
-            return Ok(());
+            return Ok(None);
         }
         let name = owner.map_or("unknown".to_owned(), |owner| owner.to_string());
+        self.check_succession(stream, &name, own).await.map(|()| Some(name))
+    }
+
+    /// Keeps a restored copy from creating streams beside those of production.
+    pub(super) async fn check_creation(&self, context: &Context, history: &History) -> Result<(), Stop> {
+        if history.timeline.ancestors().is_empty() {
+            return Ok(());
+        }
+        let (mut streams, mut foreign) = (context.streams(), None);
+        let prefix = format!("{}.", self.shared.options.prefix);
+        loop {
+            let Ok(next) = timeout(LIST_TIMEOUT, streams.try_next()).await else {
+                // The user of an earlier release may lack the permission.
+                tracing::warn!(
+                    "a relay creates a stream unchecked: NATS does not respond to $JS.API.STREAM.LIST"
+                );
+                break;
+            };
+            let Some(stream) = next.map_err(|error| self.failed("list the neighbours of", error))? else {
+                break;
+            };
+            let has_prefix = stream.config.subjects.iter().any(|subject| subject.starts_with(&prefix));
+            let Some(owner) = Owner::of(&stream).filter(|_| has_prefix) else { continue };
+            let name = owner.cluster.to_string();
+            if owner.cluster.matches(history.own.cluster) {
+                return Ok(());
+            } else if foreign.is_none() || history.descends_from(&name) {
+                foreign = Some((stream, name));
+            }
+        }
+        let Some((stream, name)) = foreign else { return Ok(()) };
+        self.check_succession(&stream, &name, history.own).await
+    }
+
+    /// Checks that an operator or the archive has made this cluster the successor of `name`, which owns `stream`.
+    async fn check_succession(&self, stream: &Info, name: &str, own: Owner) -> Result<(), Stop> {
+        let marked = Owner::of(stream);
         let is_volatile = own.token == VOLATILE;
         let permit = if is_volatile { format!("{name}:memory") } else { format!("{name}:{}", own.cluster) };
         let is_restart = is_volatile && marked.is_some_and(|marked| marked.token == VOLATILE);
@@ -109,7 +150,7 @@ impl EventRelay {
                 "the stream {} belongs to another cluster ({name}). If this one is a copy or was replaced, unset nats.url or use \
                  another NATS account. To stop that cluster's relays and continue its streams here, restart all nodes with \
                  nats.take_over = \"{permit}\"",
-                self.stream
+                stream.config.name
             );
             // Only the archive itself knows: a replaced cluster still remembers having been the newest.
             let earlier = self.api()?.archiver().earlier_timelines().await;
@@ -122,16 +163,10 @@ impl EventRelay {
                 return Err(Stop::Stuck(refusal));
             }
         }
-        self.mark(context, stream, own).await?;
-        tracing::warn!(
-            stream = self.stream,
-            from = name,
-            "a relay has taken the stream of another cluster over"
-        );
         Ok(())
     }
 
-    async fn mark(&self, context: &Context, stream: &Info, own: Owner) -> Result<(), Stop> {
+    pub(super) async fn mark(&self, context: &Context, stream: &Info, own: Owner) -> Result<(), Stop> {
         let described = stream.config.description.as_deref().unwrap_or_default();
         let description = match Owner::of(stream) {
             Some(before) => described.replace(&before.to_string(), &own.to_string()),
@@ -171,6 +206,17 @@ impl History {
     pub(super) fn publisher_of(&self, message: &StreamMessage) -> Option<ClusterIdentity> {
         header(message, message::CLUSTER)
             .or_else(|| self.author_of(header(message, message::EPOCH).unwrap_or_default()))
+    }
+
+    pub(super) fn descends_from(&self, cluster: &str) -> bool {
+        let mut ancestors =
+            self.timeline.ancestors().iter().filter_map(|one| self.author_of(one.last_event_id));
+        ancestors.any(|ancestor| ancestor.to_string() == cluster)
+    }
+
+    /// Whether this cluster has assigned the event id of `position`.
+    pub(super) fn has_assigned(&self, position: Position) -> bool {
+        self.author_of(position.prepare_position.unsigned_abs()) == Some(self.own.cluster)
     }
 
     /// The cluster that has assigned an event id. Each restore skips those of its ancestor.

@@ -51,10 +51,10 @@ impl EventRelay {
         let published = known.map_or(checkpoint, |known| known.position.max(checkpoint));
         // Check the lease first: a former holder must not continue from what its successor has published.
         self.check()?;
-        let stream = self.find_or_create(context, published, own).await?;
+        let stream = self.find_or_create(context, published, &history).await?;
         let (info, last) = (stream.cached_info(), self.last_message(&stream).await?);
         let own_last = last.as_ref().map(|last| self.own_position(last, &history)).transpose()?.flatten();
-        self.claim(context, info, last.as_ref(), &history).await?;
+        let predecessor = self.check_claim(context, info, last.as_ref(), &history).await?;
         let parted = last.as_ref().and_then(|last| {
             if own_last.is_some() { message::header(last, message::PARTED) } else { Some(last.sequence) }
         });
@@ -64,7 +64,7 @@ impl EventRelay {
         if let Some(known) = known {
             self.check_messages(&stream, known, sequence, &history).await?;
         }
-        let Overlap { up_to, later } = match parted {
+        let Overlap { up_to, mut later } = match parted {
             Some(parted) if own_last.is_some() => {
                 // The checkpoint may have passed the scheduled events since.
                 let then =
@@ -85,7 +85,8 @@ impl EventRelay {
         let last = last.zip(up_to).map(|(sequence, position)| End { sequence, position });
         let kept = up_to.unwrap_or(Position::START);
         let evidence = Evidence { sequence, last, known, checkpoint, removal: removal(&info.config) };
-        let position = match resume(evidence, policy) {
+        let resumption = resume(evidence, policy);
+        let position = match resumption {
             Resume::After(position) => position,
             Resume::AtMostAfter(_) if published == Position::START && own_last.is_none() => {
                 self.beginning(&history).await?.max(kept)
@@ -98,6 +99,25 @@ impl EventRelay {
                 self.nth_event(sequence).await?.map_or(position, |nth| nth.min(position)).max(kept)
             }
         };
+        let chosen = self.chosen_beginning(&history).filter(|chosen| sequence > 0 && *chosen >= position);
+        if let Some(chosen) = chosen {
+            let mut skipped =
+                self.shared_events(&history, position, chosen, history.has_assigned(chosen)).await?;
+            later.append(&mut skipped);
+        }
+        if let Some(from) = predecessor {
+            let lacks_evidence =
+                sequence > 0 && up_to.is_none() && resumption != Resume::After(Position::START);
+            if lacks_evidence && chosen.is_none() {
+                self.check_unpublished(&history, position, &from).await?;
+            }
+            self.mark(context, info, own).await?;
+            tracing::warn!(
+                stream = self.stream,
+                from,
+                "a relay has taken the stream of another cluster over"
+            );
+        }
         if position < published {
             tracing::warn!(stream = self.stream, after = %position, %published, "a relay publishes again what its stream lacks");
         }
@@ -109,7 +129,7 @@ impl EventRelay {
         &self,
         context: &Context,
         published: Position,
-        own: Owner,
+        history: &History,
     ) -> Result<Stream, Stop> {
         let (name, subjects) = (&self.stream, self.subjects());
         match context.get_stream(name).await {
@@ -132,10 +152,11 @@ impl EventRelay {
                  events again, create it or set nats.missing_stream = \"replay\""
             )));
         }
+        self.check_creation(context, history).await?;
         self.check()?;
         let config = Config {
             name: name.clone(),
-            description: Some(format!("{own} events of the boundary {}", self.name())),
+            description: Some(format!("{} events of the boundary {}", history.own, self.name())),
             subjects: vec![subjects],
             storage: StorageType::File,
             num_replicas: self.shared.options.replicas,

@@ -313,6 +313,46 @@ async fn a_scheduled_event_of_both_histories_is_not_repeated_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_creates_no_stream_beside_those_of_production() {
+    each(async |world, live| {
+        live.delete().await;
+        world.context.delete_stream(STREAM).await.unwrap();
+        live.run("boundary create others && tidemark backup --to backup").await;
+        wait_until("a stream", async || world.context.get_stream("TIDEMARK_others").await.is_ok()).await;
+        let copy = world.restored(|_| {}).await;
+        copy.run("boundary create orders && tidemark put orders x").await;
+        copy.stops("belongs to another cluster").await;
+        live.run("boundary create orders && tidemark put orders b").await;
+        world.has("b").await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_operator_decides_about_events_that_an_emptied_stream_may_have_had() {
+    each(async |world, mut live| {
+        let mut config = world.config("INFO", json!({})).await;
+        config["duplicate_window"] = 100_000_000.into();
+        world.config("UPDATE", config).await;
+        live.restart(|config| config.nats.url = None).await;
+        live.run("put orders b && tidemark put orders s --in 3s && tidemark backup --to backup").await;
+        let mut new = world.restored(|_| {}).await;
+        new.put("x").await;
+        live.restart(|config| config.nats.url = Some(world.server.url())).await;
+        world.has("abs").await;
+        live.cluster.stop_node(0).await;
+        world.stream().await.purge().await.unwrap();
+        let permit = new.stops("belongs to another cluster").await;
+        new.restart(|config| config.nats.take_over = permit).await;
+        let after = new.stops("nats.resume_after").await;
+        new.restart(|config| config.nats.resume_after = after).await;
+        new.put("y").await;
+        world.has("xy").await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_in_memory_continues_the_stream_of_its_previous_start() {
     each(async |world, mut live| {
         live.cluster.stop_node(0).await;
