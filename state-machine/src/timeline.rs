@@ -82,7 +82,8 @@ impl Timeline {
         let age_ms = ancestor.second_skip_to.checked_sub(ancestor.skipped_to + SKIPPED_EVENT_IDS_MIN)?
             / EVENT_IDS_PER_MS;
         let at = |clock_ms| Position::new(boundary.clock_bucket(clock_ms), id);
-        (position > at(ancestor.clock_ms + age_ms).max(boundary.removed_to)).then(|| at(ancestor.clock_ms))
+        let is_later = position > at(ancestor.clock_ms + age_ms).max(boundary.removed_to);
+        (is_later && position.commit_position != ancestor.expired_bucket).then(|| at(ancestor.clock_ms))
     }
 
     /// The head that an imported boundary had in its source.
@@ -209,6 +210,16 @@ pub(crate) fn note_import(state: &mut State<'_>, import: ImportedHistory) -> Res
     let mut timeline = Timeline::read(&state.overlay)?;
     timeline.0.imports.push(import);
     timeline.store(state);
+    Ok(())
+}
+
+/// Keeps the position of an expired scheduled event from counting as [outlived](Timeline::outlived).
+pub(crate) fn note_expiry(state: &mut State<'_>, position: Position) -> Result<(), Fault> {
+    let (mut timeline, id) = (Timeline::read(&state.overlay)?, position.prepare_position.unsigned_abs());
+    if let Some(ancestor) = timeline.0.ancestors.iter_mut().find(|ancestor| ancestor.last_event_id == id) {
+        ancestor.expired_bucket = position.commit_position;
+        timeline.store(state);
+    }
     Ok(())
 }
 

@@ -348,3 +348,21 @@ async fn the_api_of_orisun_refuses_a_lost_position() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_head_of_the_ancestor_is_lost_but_not_its_expired_scheduled_event() {
+    let shell = Shell::new();
+    let old = Site::new(&shell).await;
+    let held = parse_position(old.ok("put bank Held --in 4s --ttl 100ms").await.trim()).unwrap();
+    old.ok("backup --to backup").await;
+    let new = Site::restored(&shell, "backup", 1).await;
+    assert_eq!(new.info().await.ancestors[0].last_event_id, held.prepare_position.unsigned_abs());
+    wait_until("it is swept", async || {
+        serde_json::from_str::<Value>(&new.ok("boundary show bank --json").await).unwrap()["events"] == 0
+    })
+    .await;
+    let later = parse_position(&new.save("Charged").await).unwrap();
+    assert_eq!(new.lost(&text(held)).await, None);
+    let head = v1::Position { commit_position: later.commit_position, ..held };
+    assert!(new.lost(&text(head)).await.is_some());
+}

@@ -8,7 +8,7 @@ use tidemark_storage::{
 };
 
 use crate::{
-    command::Sweep,
+    command::{FEATURE_LEVEL_FAILOVER, Sweep},
     fault::Fault,
     idempotency::expiry,
     outcome::Outcome,
@@ -18,6 +18,7 @@ use crate::{
     seeded,
     state::State,
     stored_event::Event,
+    timeline,
 };
 
 /// Rows that one step removes. Later commands wait for it, and events that expire together lie anywhere: each costs
@@ -82,7 +83,11 @@ pub(super) fn remove_expired(state: &mut State<'_>, now_ms: u64, room: usize) ->
             && let Some(value) = value
         {
             bytes += value.len();
-            state.remove_event(&boundary, &Event::decode(key, value.clone())?, value.len())?;
+            let event = Event::decode(key, value.clone())?;
+            state.remove_event(&boundary, &event, value.len())?;
+            if event.is_scheduled() && state.cache.feature_level >= FEATURE_LEVEL_FAILOVER {
+                timeline::note_expiry(state, key.position())?;
+            }
         }
         state.overlay.delete(row.clone());
         state.cache.swept.expiry = row.clone();

@@ -120,8 +120,11 @@ pub const FEATURE_LEVEL_RENAMES: u32 = 24;
 /// The catalog records promotions.
 pub const FEATURE_LEVEL_SITES: u32 = 25;
 
+/// The timeline records the expiry of an ancestor's last event.
+pub const FEATURE_LEVEL_FAILOVER: u32 = 26;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_SITES;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_FAILOVER;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -1768,6 +1768,9 @@ pub struct Ancestor {
     pub second_skip_after: u64,
     #[prost(uint64, tag = "7")]
     pub second_skip_to: u64,
+    /// The bucket of the event with `last_event_id`, if that was scheduled and has expired. Feature level 26.
+    #[prost(int64, tag = "8")]
+    pub expired_bucket: i64,
 }
 /// A boundary that was imported and is not deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
