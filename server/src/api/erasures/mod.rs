@@ -111,7 +111,10 @@ impl Api {
         }
         let erasure = match known {
             _ if !request.confirm => convert::to_message(row, None),
-            Some((row, state)) if is_done => convert::to_message(row, Some(state)),
+            // After an import, only a new record shows that the boundary is clean.
+            Some((known, state)) if is_done && known.incarnation == row.incarnation => {
+                convert::to_message(known, Some(state))
+            }
             Some(_) | None => {
                 let finished = Run::begin(self, &boundary, row).await?.complete(planner, steps).await?;
                 report.counts = convert::changed_since(&before.unwrap_or_default(), &finished);
