@@ -178,10 +178,16 @@ impl EventRelay {
             && (history.checkpoint > Position::START || self.api()?.archiver().row().timeline > 2);
         let doubtful = self.shared_events(history, position, history.head, with_own).await?;
         let (Some(last), incarnation) = (doubtful.last(), self.boundary.incarnation) else { return Ok(()) };
+        // Of its own events, this cluster does not know which the other one has.
+        let all = if with_own {
+            String::new()
+        } else {
+            format!("\"{incarnation}/{last}\" if the consumers have had all, ")
+        };
         Err(Stop::Stuck(format!(
             "the stream {} has removed the messages that would show whether the cluster {predecessor} has published {} after \
-             {position}. Restart all nodes with nats.resume_after = \"{incarnation}/{last}\" if the consumers have had all, with \
-             \"{incarnation}/{position}\" if none, or with the last Tidemark-Position that they have handled",
+             {position}. Restart all nodes with nats.resume_after = {all}\"{incarnation}/{position}\" if the consumers have had \
+             none, or else the Tidemark-Position of the last of these events that they have handled",
             self.stream,
             counted(doubtful.len() as u64, "event")
         )))
