@@ -33,7 +33,14 @@ pub struct NatsServer {
 impl NatsServer {
     /// Starts one.
     pub async fn start(program: &Path) -> Self {
+        Self::with_config(program, "").await
+    }
+
+    /// Starts one with a configuration file.
+    pub async fn with_config(program: &Path, config: &str) -> Self {
         let directory = TempDir::new().expect("a temporary directory");
+        std::fs::write(directory.path().join("config"), format!("jetstream: enabled\n{config}"))
+            .expect("it is written");
         let port = ReservedPort::new().expect("a port is free");
         let mut server = Self { program: program.to_owned(), directory, port, child: None };
         server.start_again().await;
@@ -49,8 +56,10 @@ impl NatsServer {
     pub async fn start_again(&mut self) {
         let log = std::fs::File::create(self.directory.path().join("log")).expect("the log is made");
         let child = Command::new(&self.program)
-            .args(["--addr", "127.0.0.1", "--port", &self.port.to_string(), "--jetstream", "--store_dir"])
+            .args(["--addr", "127.0.0.1", "--port", &self.port.to_string(), "--store_dir"])
             .arg(self.directory.path().join("store"))
+            .arg("--config")
+            .arg(self.directory.path().join("config"))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)

@@ -79,7 +79,7 @@ async fn relay(client: &Client) -> Option<(u64, v1::RelayStatus)> {
     let leases = client.list_leases().await.expect("listed");
     let lease = leases
         .into_iter()
-        .find(|lease| lease.kind() == v1::LeaseKind::Relay && lease.boundary != "others")?;
+        .find(|lease| lease.kind() == v1::LeaseKind::Relay && lease.boundary == "orders")?;
     Some((lease.node_id, lease.relay?))
 }
 

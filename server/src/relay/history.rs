@@ -36,6 +36,13 @@ pub(super) struct History {
     pub(super) removed_to: Position,
 }
 
+impl History {
+    /// Where to read for the events after `position`, which retention may have removed.
+    pub(super) fn readable_from(&self, position: Position) -> Position {
+        if position > self.removed_to { position } else { Position::START }
+    }
+}
+
 /// The events of this history that a stream has had.
 #[derive(Default)]
 pub(super) struct Overlap {
@@ -201,7 +208,7 @@ impl EventRelay {
         to: Position,
         with_own: bool,
     ) -> Result<BTreeSet<Position>, Stop> {
-        let from = if after > history.removed_to { after } else { Position::START };
+        let from = history.readable_from(after);
         let (mut events, mut shared) = (self.positions(from, v1::Direction::Ascending)?, BTreeSet::new());
         while let Some(position) = events.try_next().await?.filter(|position| *position <= to) {
             shared.extend(

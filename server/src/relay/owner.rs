@@ -5,10 +5,13 @@
 use std::{fmt, time::Duration};
 
 use async_nats::jetstream::{Context, message::StreamMessage, response::Response, stream::Info};
-use futures::{FutureExt, TryStreamExt};
+use futures::{
+    FutureExt, StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
 use serde_json::Value;
 use tidemark_proto::ClusterIdentity;
-use tidemark_state_machine::{catalog::archive::ArchiveState, command::FEATURE_LEVEL_NONCE};
+use tidemark_state_machine::{catalog::archive::ArchiveState, command::FEATURE_LEVEL_NONCE, read};
 use tidemark_storage::Position;
 use tokio::time::{sleep, timeout};
 
@@ -31,7 +34,7 @@ const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A cluster of NATS waits up to four seconds for the servers of its streams.
-const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Owner {
@@ -113,19 +116,9 @@ impl EventRelay {
         if history.timeline.ancestors().is_empty() {
             return Ok(());
         }
-        let (mut streams, mut foreign) = (context.streams(), None);
+        let (mut streams, mut foreign) = (self.neighbours(context).await?, None);
         let prefix = format!("{}.", self.shared.options.prefix);
-        loop {
-            let Ok(next) = timeout(LIST_TIMEOUT, streams.try_next()).await else {
-                // The user of an earlier release may lack the permission.
-                tracing::warn!(
-                    "a relay creates a stream unchecked: NATS does not respond to $JS.API.STREAM.LIST"
-                );
-                break;
-            };
-            let Some(stream) = next.map_err(|error| self.failed("list the neighbours of", error))? else {
-                break;
-            };
+        while let Some(stream) = streams.try_next().await? {
             let has_prefix = stream.config.subjects.iter().any(|subject| subject.starts_with(&prefix));
             let Some(owner) = Owner::of(&stream).filter(|_| has_prefix) else { continue };
             let name = owner.cluster.to_string();
@@ -137,6 +130,29 @@ impl EventRelay {
         }
         let Some((stream, name)) = foreign else { return Ok(()) };
         self.check_succession(&stream, &name, history.own).await
+    }
+
+    /// The streams of the account. The user of an earlier release may not list them, and gets those of this cluster's boundaries.
+    async fn neighbours<'a>(
+        &'a self,
+        context: &'a Context,
+    ) -> Result<BoxStream<'a, Result<Info, Stop>>, Stop> {
+        let mut listed = context.streams();
+        if let Ok(first) = timeout(LIST_TIMEOUT, listed.next()).await {
+            let Some(first) = first else { return Ok(stream::empty().boxed()) };
+            let all = stream::iter([first]).chain(listed);
+            return Ok(all.map_err(|error| self.failed("list the neighbours of", error)).boxed());
+        }
+        tracing::warn!("NATS does not respond to $JS.API.STREAM.LIST: allow it for the relay's user");
+        let api = self.api()?;
+        let boundaries = api.reads().read_for_duty(&self.boundary, api.deadline(None), |snapshot, _| {
+            Ok(read::boundaries(snapshot, None, usize::MAX)?.boundaries)
+        });
+        let found = stream::iter(boundaries.await?).filter_map(move |boundary| async move {
+            let found = self.find(context, &message::stream_name(&boundary.definition.name)).await;
+            found.map(|stream| Some(stream?.cached_info().clone())).transpose()
+        });
+        Ok(found.boxed())
     }
 
     /// Checks that an operator or the archive has made this cluster the successor of `name`, which owns `stream`.

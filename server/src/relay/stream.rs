@@ -99,7 +99,14 @@ impl EventRelay {
                 self.nth_event(sequence).await?.map_or(position, |nth| nth.min(position)).max(kept)
             }
         };
-        let chosen = self.chosen_beginning(&history).filter(|chosen| sequence > 0 && *chosen >= position);
+        let chosen = self.chosen_beginning(&history).filter(|chosen| {
+            // A stream that is being filled again gets the skipped events too, also after an interruption.
+            let ends_with_skipped =
+                own_last.is_some_and(|last| history.has_assigned(*chosen) || !history.has_assigned(last));
+            let is_refill =
+                !leaves_holes(&info.config) && (info.state.first_sequence == 1 || ends_with_skipped);
+            sequence > 0 && *chosen >= position && !is_refill
+        });
         if let Some(chosen) = chosen {
             let mut skipped =
                 self.shared_events(&history, position, chosen, history.has_assigned(chosen)).await?;
@@ -125,6 +132,15 @@ impl EventRelay {
         Ok(Opened { stream, own, end: End { sequence, position: position.max(removed_to) }, later, parted })
     }
 
+    pub(super) async fn find(&self, context: &Context, name: &str) -> Result<Option<Stream>, Stop> {
+        context.get_stream(name).await.map(Some).or_else(|error| match error.kind() {
+            GetStreamErrorKind::JetStream(answer) if answer.error_code() == ErrorCode::STREAM_NOT_FOUND => {
+                Ok(None)
+            }
+            _ => Err(Stop::Failed(format!("look at the stream {name}: {error}"))),
+        })
+    }
+
     async fn find_or_create(
         &self,
         context: &Context,
@@ -132,19 +148,15 @@ impl EventRelay {
         history: &History,
     ) -> Result<Stream, Stop> {
         let (name, subjects) = (&self.stream, self.subjects());
-        match context.get_stream(name).await {
-            Ok(stream) if stream.cached_info().config.subjects.contains(&subjects) => return Ok(stream),
-            Ok(stream) => {
+        match self.find(context, name).await? {
+            Some(stream) if stream.cached_info().config.subjects.contains(&subjects) => return Ok(stream),
+            Some(stream) => {
                 let taken = &stream.cached_info().config.subjects;
                 return Err(Stop::Stuck(format!(
                     "the stream {name} takes {taken:?}, and not {subjects}: is it another cluster's?"
                 )));
             }
-            Err(error) => match error.kind() {
-                GetStreamErrorKind::JetStream(answer)
-                    if answer.error_code() == ErrorCode::STREAM_NOT_FOUND => {}
-                _ => return Err(self.failed("look at", error)),
-            },
+            None => {}
         }
         if published > Position::START && self.shared.options.missing_stream == MissingStream::Stop {
             return Err(Stop::Stuck(format!(
@@ -186,8 +198,7 @@ impl EventRelay {
         sequence: u64,
         history: &History,
     ) -> Result<(), Stop> {
-        let from = if known.position > history.removed_to { known.position } else { Position::START };
-        let mut events = self.positions(from, v1::Direction::Ascending)?;
+        let mut events = self.positions(history.readable_from(known.position), v1::Direction::Ascending)?;
         let (mut before, mut expected) = (known.position, Some(known.position));
         for number in known.sequence + 1..=sequence {
             let found = match self.message(stream, number).await? {

@@ -26,8 +26,12 @@ struct Site<'a> {
 
 /// Runs `test` with every release of NATS, when a cluster has published the event `a`.
 async fn each(test: impl AsyncFn(&World, Site<'_>)) {
+    each_with("", test).await;
+}
+
+async fn each_with(config: &str, test: impl AsyncFn(&World, Site<'_>)) {
     let run = async |program: std::path::PathBuf| {
-        let server = NatsServer::start(&program).await;
+        let server = NatsServer::with_config(&program, config).await;
         let world = World { context: jetstream::new(server.client().await), server, shell: Shell::new() };
         world.shell.ok("mkdir bucket other; tidemark archive key --to key").await;
         let live = world.site(|_| {}).await;
@@ -209,6 +213,18 @@ async fn the_streams_follow_a_take_over_of_the_archive_and_its_undoing() {
         new.stops("").await;
         old.put("c").await;
         world.has("axbc").await;
+
+        // The other cluster never had `d`, so no suggested position may skip it.
+        new.run("archive start --take-over --yes").await;
+        world.has("axbcy").await;
+        new.cluster.stop_node(0).await;
+        old.stops("").await;
+        old.put("d").await;
+        world.stream().await.purge().await.unwrap();
+        old.run("archive start --take-over --yes").await;
+        let after = old.stops("nats.resume_after").await;
+        old.restart(|config| config.nats.resume_after = after).await;
+        world.has("d").await;
     })
     .await;
 }
@@ -314,7 +330,9 @@ async fn a_scheduled_event_of_both_histories_is_not_repeated_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_creates_no_stream_beside_those_of_production() {
-    each(async |world, live| {
+    let no_listing = r#"no_auth_user: a
+        authorization: {users: [{user: a, password: a, permissions: {publish: {deny: "$JS.API.STREAM.LIST"}}}]}"#;
+    let test = async |world: &World, live: Site<'_>| {
         live.delete().await;
         world.context.delete_stream(STREAM).await.unwrap();
         live.run("boundary create others && tidemark backup --to backup").await;
@@ -324,8 +342,8 @@ async fn a_copy_creates_no_stream_beside_those_of_production() {
         copy.stops("belongs to another cluster").await;
         live.run("boundary create orders && tidemark put orders b").await;
         world.has("b").await;
-    })
-    .await;
+    };
+    tokio::join!(each(&test), each_with(no_listing, &test));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -348,6 +366,20 @@ async fn an_operator_decides_about_events_that_an_emptied_stream_may_have_had() 
         new.restart(|config| config.nats.resume_after = after).await;
         new.put("y").await;
         world.has("xy").await;
+
+        // The limit interrupts the refill before the skipped events.
+        new.cluster.stop_node(0).await;
+        let mut config = world.config("INFO", json!({})).await;
+        world.context.delete_stream(STREAM).await.unwrap();
+        (config["max_msgs"], config["discard"]) = (1.into(), "new".into());
+        world.config("CREATE", config.clone()).await;
+        new.restart(|_| {}).await;
+        world.has("a").await;
+        new.cluster.stop_node(0).await;
+        config["max_msgs"] = 99.into();
+        world.config("UPDATE", config).await;
+        new.restart(|_| {}).await;
+        wait_until("it has all events", async || world.messages().await.len() == 5).await;
     })
     .await;
 }
