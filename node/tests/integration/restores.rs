@@ -352,10 +352,18 @@ async fn the_api_of_orisun_refuses_a_lost_position() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_late_head_of_the_ancestor_is_lost_but_not_its_expired_scheduled_event() {
     let shell = Shell::new();
-    let old = Site::new(&shell).await;
-    let held = parse_position(old.ok("put bank Held --in 4s --ttl 100ms").await.trim()).unwrap();
-    old.ok("backup --to backup").await;
-    let new = Site::restored(&shell, "backup", 1).await;
+    let mut seconds = 2;
+    let (held, new) = loop {
+        let (old, began) = (Site::new(&shell).await, std::time::Instant::now());
+        let held = old.ok(&format!("put bank Held --in {seconds}s --ttl 100ms")).await;
+        old.ok("backup --to backup").await;
+        let new = Site::restored(&shell, "backup", 1).await;
+        // The event must expire after the restore, however slow the machine is.
+        if began.elapsed().as_secs() < seconds {
+            break (parse_position(held.trim()).unwrap(), new);
+        }
+        seconds *= 2;
+    };
     assert_eq!(new.info().await.ancestors[0].last_event_id, held.prepare_position.unsigned_abs());
     wait_until("it is swept", async || {
         serde_json::from_str::<Value>(&new.ok("boundary show bank --json").await).unwrap()["events"] == 0

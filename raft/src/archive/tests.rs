@@ -14,6 +14,9 @@ const POLICY: Policy = Policy { keep_ms: 1, base_every_ms: 1 };
 
 const LATENCY: Duration = Duration::from_millis(100);
 
+/// An object that the caller may not read.
+const REFUSED: Bytes = Bytes::from_static(b"refused");
+
 /// With the size of a page, and how many of the next listings break off.
 struct Objects(Mutex<BTreeMap<String, Bytes>>, usize, Mutex<u32>);
 
@@ -28,7 +31,8 @@ impl Store for Objects {
 
     async fn get(&self, name: &str) -> io::Result<Option<Bytes>> {
         sleep(LATENCY).await;
-        Ok(self.0.lock().get(name).cloned())
+        let object = self.0.lock().get(name).cloned();
+        if object == Some(REFUSED) { Err(io::ErrorKind::PermissionDenied.into()) } else { Ok(object) }
     }
 
     async fn list(&self, folder: &str, after: &str) -> io::Result<BoxStream<'static, io::Result<String>>> {
@@ -165,8 +169,17 @@ async fn a_day_of_records_delays_neither_a_returning_node_nor_a_take_over() {
     assert!(began.elapsed() < 30 * LATENCY, "{:?}", began.elapsed());
     *store.2.lock() = u32::MAX;
     assert_eq!(archive.tip_for("first", &row).await.unwrap().timeline().id, 2, "also without a listing");
-    let stale = Archive::new(store, Arc::new(keys("b")), Arc::clone(&archive.clock), Arc::new(SystemRandom));
+    let stale = Archive::new(
+        Arc::<Objects>::clone(&store),
+        Arc::new(keys("b")),
+        Arc::clone(&archive.clock),
+        Arc::new(SystemRandom),
+    );
     assert!(matches!(stale.tip_for("first", &row).await, Err(Error::Object { damage: Damage::Key(_), .. })));
+    store.0.lock().insert(record::name(4), REFUSED);
+    assert!(
+        matches!(archive.tip_for("first", &row).await, Err(Error::Store { action, .. }) if action != "list")
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,6 +23,10 @@ pub struct Policy {
     pub base_every_ms: u64,
 }
 
+fn is_refusal(error: &Error) -> bool {
+    matches!(error, Error::Store { source, .. } if source.kind() == std::io::ErrorKind::PermissionDenied)
+}
+
 impl Archive {
     /// Ends the timeline of `tip`, if there is one, and begins one for a running cluster.
     pub async fn take_over(&self, tip: Tip, cluster_identity: &str, policy: Policy) -> Result<Tip> {
@@ -55,6 +59,14 @@ impl Archive {
                 Ok(record) => record,
                 Err(Error::Object { damage: Damage::Missing, .. }) => break,
                 Err(error @ Error::Object { .. }) if listed.is_err() => return Err(error),
+                // S3 also refuses a missing object to a caller who may not list.
+                Err(error)
+                    if is_refusal(&error)
+                        && listed.as_ref().is_err_and(|listing| !is_refusal(listing))
+                        && self.record(number - 1).await.is_ok() =>
+                {
+                    return Err(error);
+                }
                 Err(_) => break,
             };
             if record.content.timeline > row.timeline

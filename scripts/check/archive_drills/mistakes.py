@@ -17,6 +17,11 @@ def wipe(site: Site) -> None:
     shutil.rmtree(site.directory / "n1")
 
 
+def restore_boundary(site: Site, backup: str) -> None:
+    site.run("boundary", "delete", "payments", "--confirm=payments")
+    until("it is restored", lambda: site.attempt("restore", backup, "--boundary=payments").returncode == 0)
+
+
 def checks(drill: Drill) -> None:
     """A promotion that could not finish is refused, another is audited and undone, and a standby outlives its bucket."""
     primary = drill.primary()
@@ -59,10 +64,11 @@ def checks(drill: Drill) -> None:
     primary.fails("archive", "start", "--take-over", "--yes", saying=erased["id"])
     primary.run("backup", "--to=unerased")
     primary.run("erase", "--replay=../erasures.ndjson", "--yes")
-    primary.run("boundary", "delete", "payments", "--confirm=payments")
-    until("it is restored", lambda: primary.attempt("restore", "unerased", "--boundary=payments").returncode == 0)
-    primary.fails("archive", "start", "--take-over", "--yes", saying=erased["id"])
-    primary.run("erase", "--replay=../erasures.ndjson", "--yes")
+    primary.run("backup", "--to=erased")
+    for backup in ("unerased", "erased"):
+        restore_boundary(primary, backup)
+        primary.fails("archive", "start", "--take-over", "--yes", saying=erased["id"])
+        primary.run("erase", "--replay=../erasures.ndjson", "--yes")
     primary.start_archive("--take-over", "--yes")
     standby.wait_for_exit()
     primary.kill()

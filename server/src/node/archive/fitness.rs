@@ -22,18 +22,16 @@ pub(super) fn expiries_ms(config: &Config) -> Result<Vec<(&'static str, u64)>, S
 
 /// The error says why the node could not be a member now.
 pub(super) async fn check_files(config: &Config) -> Result<(), String> {
-    let for_clients = certificate_files::load_for_clients(config).map_err(|error| error.to_string())?;
-    let for_members = certificate_files::load(config).map_err(|error| error.to_string())?;
     // A file of authorities may have an expired one beside its successor.
     let has_expired = |(setting, at_ms): &(&str, u64)| {
         setting.ends_with("certificate") && *at_ms <= SystemClock::default().wall_ms()
     };
     if let Some((setting, _)) =
-        certificate_expiries_ms(for_clients.as_ref(), for_members.as_ref()).find(has_expired)
+        expiries_ms(config).map_err(|error| error.to_string())?.into_iter().find(has_expired)
     {
         return Err(format!("{setting} has expired"));
     }
-    if let Some(own) = for_members {
+    if let Some(own) = certificate_files::load(config).map_err(|error| error.to_string())? {
         let host = config.member_address().map(|address| &*address.host);
         own.reload(&own, host).map_err(|error| format!("peer_tls: {error}"))?;
     }
