@@ -19,7 +19,7 @@ leases: ## Cuts off and pauses lease holders and skews clocks, in simulated time
 	for trouble in cut-off clock leader-clock pause; do $(target_dir)/debug/chaos leases --rounds $(N) --trouble $$trouble || exit 1; done
 
 nemeses: TIME ?= 30
-nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone clock membership disk-full all-disks-full disk-stall disk-slow all-disks-slow power kill,pause,halves,clock,membership
+nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone reject-all reject-one clock membership disk-full all-disks-full disk-stall disk-slow all-disks-slow power kill,pause,halves,clock,membership
 nemeses: REPORTS ?= target/nemeses
 nemeses: ## Runs all workloads against one kind of fault at a time; needs root (TIME=30 ARGS=--secure)
 worst-nemeses: TIME ?= 180

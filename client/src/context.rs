@@ -2,7 +2,7 @@
 
 use tidemark_proto::v1;
 
-/// The events that a decision is based on, as they were read for one attempt: linearizably, and all as of one position.
+/// The events that a decision is based on, as they were read for one attempt, all as of one position.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Context {
     attempt: u32,

@@ -9,7 +9,7 @@ use crate::client::Client;
 use crate::context::Context;
 use crate::error::Error;
 use crate::facts::Facts;
-use crate::facts::history::History;
+use crate::facts::history::{History, basis};
 use crate::facts::reading::{FactReader, as_fresh_as, put_back};
 use crate::save::{RequestContext, SaveError};
 use crate::turns::Turn;
@@ -100,6 +100,7 @@ pub struct Decide {
     key: Option<String>,
     fingerprint: Option<String>,
     until: Option<v1::Position>,
+    is_optimistic: bool,
 }
 
 impl Client {
@@ -144,6 +145,7 @@ impl Client {
             key: None,
             fingerprint: None,
             until: None,
+            is_optimistic: false,
         }
     }
 }
@@ -188,6 +190,14 @@ impl Decide {
     pub fn fingerprint(mut self, request: impl Into<String>) -> Self {
         self.fingerprint = Some(request.into());
         self
+    }
+
+    /// Decides first on the state of one node, which saves a round trip between the members. The events are saved only if that state
+    /// is still current. Any other result is discarded, and the decision is made as usual, from attempt 1. Off by default.
+    ///
+    /// So the function may see a stale state, runs twice for a refusal, and also runs for a known [key](Self::idempotency_key).
+    pub fn optimistic(self, is_optimistic: bool) -> Self {
+        Self { is_optimistic, ..self }
     }
 
     /// Ignores the events after this position. It is public for `tidemark-eventsourcing`, which reads earlier states with it.
@@ -241,6 +251,11 @@ impl Decide {
             Some(queue) => queue.turn(Instant::now() + patience).await,
             None => None,
         };
+        if self.is_optimistic
+            && let written @ Some(_) = self.try_optimistically(histories, &mut decide).await?
+        {
+            return Ok(Decided { written, attempts: 1 });
+        }
         let (mut attempts, mut pauses, mut deadline) = (0, 0, None);
         loop {
             attempts += 1;
@@ -284,6 +299,34 @@ impl Decide {
                 let facts = self.facts.get(observation_index as usize).unwrap_or(&self.facts[0]);
                 turn = client.turns().queue_after(boundary, &facts.query, actual).turn(deadline).await;
             }
+        }
+    }
+
+    /// Nothing unless it has saved: only an append validates the view, so no other result counts.
+    async fn try_optimistically<E>(
+        &self,
+        histories: &mut [History<'_>],
+        decide: &mut impl FnMut(&Context, &mut [History<'_>]) -> Result<Decision, E>,
+    ) -> Result<Option<v1::WriteResult>, SaveError<DecideError<E>>> {
+        let reader = FactReader::new(&self.client, &self.boundary, self.events_max, self.until).optimistic();
+        let (context, view) = match reader.read(&self.facts, histories, 1).await {
+            Ok(read) => read,
+            Err(DecideError::TooManyEvents { .. } | DecideError::Client(Error::Api(_))) => {
+                histories.iter_mut().for_each(History::clear);
+                return Ok(None);
+            }
+            Err(error) => return Err(SaveError::Failed(error)),
+        };
+        let decision = decide(&context, histories).unwrap_or_default();
+        let save = (!decision.events.is_empty()).then(|| self.save_of(decision, &context));
+        put_back(context, histories);
+        let Some(mut save) = save else { return Ok(None) };
+        save.message.basis = basis(histories, &view);
+        match self.client.save_stamped(save).await {
+            Ok(written) => Ok(Some(written)),
+            Err(SaveError::Failed(Error::Api(_))) => Ok(None),
+            Err(SaveError::Failed(error)) => Err(DecideError::Client(error).into()),
+            Err(SaveError::Unknown(unknown)) => Err(SaveError::Unknown(unknown)),
         }
     }
 

@@ -252,18 +252,20 @@ impl<S: State, E> Fold for Run<'_, S, E> {
             self.record
                 .state
                 .clone()
-                .ok_or_else(|| self.undecodable.take().expect("the first error ends the command")),
+                .ok_or_else(|| self.undecodable.take().expect("a fold begins anew after an error")),
         )
     }
 }
 
 /// The state that the [`Run`] of a history has reached.
 pub(crate) fn state_of<S: State>(history: &mut History<'_>) -> Result<S, DecodeError> {
-    *history
+    let state: Result<S, DecodeError> = *history
         .fold
         .as_mut()
         .and_then(|fold| fold.state().downcast().ok())
-        .expect("a cached model gets its own history")
+        .expect("a cached model gets its own history");
+    // An optimistic command asks again.
+    state.inspect_err(|_| history.mark = Mark::default())
 }
 
 impl<S: State, E> AnyRun for Run<'_, S, E> {

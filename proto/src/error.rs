@@ -456,6 +456,9 @@ fn conflict(expected: &Position, actual: &Position) -> String {
     if *actual == Position::default() {
         return format!("the events at {} were removed", Shown(expected));
     }
+    if actual == expected {
+        return "events that the decision has read have changed or are gone".to_owned();
+    }
     format!("the latest match is at {}, expected {}", Shown(actual), Shown(expected))
 }
 

@@ -1,21 +1,42 @@
 //! The read barrier: ReadIndex (Raft dissertation, section 6.4), batched.
 //!
 //! A linearizable read asks for a log id *after* it arrived and waits until that log id is applied here. All reads
-//! that wait when a round begins share it; a read that arrives during a round takes the next one. Lease reads
-//! stay off: they depend on clocks, and a restarted voter of an older release forgets that it granted a lease.
+//! that wait when a round begins share it; a read that arrives during a round takes the next one, which may overlap it.
+//! Lease reads stay off: they depend on clocks, and a restarted voter of an older release forgets that it granted a lease.
 
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use tokio::sync::{mpsc, oneshot};
+use futures::{StreamExt, stream::FuturesUnordered};
+use tidemark_state_machine::seeded;
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{Instant, sleep_until},
+};
 
-use crate::{environment::Environment, error::BarrierError, types::LogId};
+use crate::{
+    environment::Environment,
+    error::BarrierError,
+    types::{LogId, NodeId, Vote},
+};
 
 /// Obtains one read index for all reads that wait.
 #[async_trait]
 pub(crate) trait Round: Send + Sync + 'static {
     async fn read_index(&self) -> Result<LogId, BarrierError>;
 }
+
+/// The leader's side of a follower's round.
+#[async_trait]
+pub(crate) trait FollowerReads: Send + Sync + 'static {
+    async fn for_follower(&self, follower: NodeId, vote: Option<Vote>) -> Result<LogId, BarrierError>;
+}
+
+/// Rounds that run at once. They are spread over a round trip, so a read waits for at most this fraction of one.
+const ROUNDS_MAX: u32 = 8;
+
+/// Rounds that are shorter do not overlap: there, larger batches save more than an earlier start.
+const SPACING_MIN: Duration = Duration::from_millis(1);
 
 type Waiter = oneshot::Sender<Result<LogId, BarrierError>>;
 
@@ -45,16 +66,47 @@ impl ReadIndex {
 }
 
 async fn run(mut waiters: mpsc::Receiver<Waiter>, round: Arc<dyn Round>, timeout: Duration) {
-    while let Some(first) = waiters.recv().await {
-        let mut batch = vec![first];
-        while let Ok(waiter) = waiters.try_recv() {
-            batch.push(waiter);
-        }
-        let result = tokio::time::timeout(timeout, round.read_index()).await;
-        let result = result.unwrap_or(Err(BarrierError::NoQuorum));
-        for waiter in batch {
-            // A reader that gave up is no reason to stop.
-            let _ = waiter.send(result.clone());
+    let (mut running, mut began, mut spacing) = (FuturesUnordered::new(), Instant::now(), SPACING_MIN);
+    loop {
+        let is_idle = running.is_empty();
+        let may_begin = is_idle || running.len() < ROUNDS_MAX as usize && !seeded!(ReadJoinsRunningRound);
+        let mut batch = Vec::new();
+        let next = async {
+            if !is_idle {
+                sleep_until(began + spacing).await;
+            }
+            waiters.recv_many(&mut batch, QUEUE_READS).await
+        };
+        tokio::select! {
+            biased;
+            Some((took, result)) = running.next() => {
+                spacing = SPACING_MIN.max(took / ROUNDS_MAX);
+                while seeded!(ReadJoinsRunningRound) && let Ok(late) = waiters.try_recv() {
+                    let _ = late.send(Result::clone(&result));
+                }
+            }
+            count = next, if may_begin => {
+                if count == 0 {
+                    return;
+                }
+                began = Instant::now();
+                running.push(serve(&*round, batch, timeout));
+            }
         }
     }
+}
+
+async fn serve(
+    round: &dyn Round,
+    batch: Vec<Waiter>,
+    timeout: Duration,
+) -> (Duration, Result<LogId, BarrierError>) {
+    let began = Instant::now();
+    let result =
+        tokio::time::timeout(timeout, round.read_index()).await.unwrap_or(Err(BarrierError::NoQuorum));
+    for waiter in batch {
+        // A reader that gave up is no reason to stop.
+        let _ = waiter.send(result.clone());
+    }
+    (began.elapsed(), result)
 }

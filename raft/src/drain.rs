@@ -1,8 +1,14 @@
 //! Whether a member is out of service: because an operator drains it, or because it lacks its indexes (ADR 057).
 
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{
+    OnceLock,
+    atomic::{AtomicBool, Ordering::SeqCst},
+};
 
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+
+/// Whoever hands leadership over holds this until the attempt has ended.
+pub type Handover = oneshot::Receiver<()>;
 
 /// A member that drains sends its clients and duties to others. Every call of a client checks this, so that takes no lock.
 #[derive(Debug, Default)]
@@ -12,9 +18,24 @@ pub struct Drain {
     is_building: AtomicBool,
     changed: Notify,
     lacks_indexes: watch::Sender<bool>,
+    handovers: OnceLock<mpsc::Sender<oneshot::Sender<Handover>>>,
 }
 
 impl Drain {
+    /// The planned handovers of leadership, for the first caller. Each waits until it is answered or dropped.
+    pub fn planned_handovers(&self) -> mpsc::Receiver<oneshot::Sender<Handover>> {
+        let (sender, receiver) = mpsc::channel(1);
+        self.handovers.get_or_init(|| sender);
+        receiver
+    }
+
+    /// Lets the node finish what it should before it stops leading.
+    pub async fn prepare_handover(&self) -> Option<Handover> {
+        let (reply, prepared) = oneshot::channel();
+        self.handovers.get()?.send(reply).await.ok()?;
+        prepared.await.ok()
+    }
+
     /// Begins or ends an operator's drain.
     pub fn set(&self, is_on: bool) {
         self.is_requested.store(is_on, SeqCst);

@@ -3,6 +3,7 @@
 mod adapter;
 mod disk_monitor;
 mod duties;
+mod failover;
 mod index_builder;
 mod log_cutter;
 mod members;
@@ -28,9 +29,10 @@ use self::{
     adapter::OpenraftConsensus,
     disk_monitor::DiskMonitor,
     duties::run_duties,
+    failover::Failover,
     members::Members,
     observe::{count_elections, watch_fault, watch_leadership, watch_members, watch_vote},
-    read_index::{LeaderReadIndex, RemoteReadIndex},
+    read_index::{LeaderReadIndex, RemoteReadIndex, SharedReadIndex},
 };
 use crate::{
     barrier::ReadIndex,
@@ -168,6 +170,13 @@ pub async fn start<RT: AsyncRuntime>(
     watch_members(&environment, &raft, &stores, Arc::clone(&replica.catch_ups)).await?;
     // Before this member can stand for election.
     count_elections(&environment, identity.node_id, &raft, Arc::clone(&activity));
+    let failover = Failover {
+        raft: raft.clone(),
+        own_id: identity.node_id,
+        contacts: Arc::clone(&contacts),
+        transport: Arc::clone(&environment.transport),
+    };
+    environment.executor.spawn(failover.run().boxed());
     initialize(&options, &raft).await?;
     Ok(assemble(options, environment, replica, contacts, stores, activity, raft))
 }
@@ -306,9 +315,10 @@ fn assemble<RT: AsyncRuntime>(
         contacts: Arc::clone(&contacts),
         transport: Arc::clone(&environment.transport),
     });
-    let read_index = ReadIndex::start(&environment, own_round, round_timeout);
+    let rounds = ReadIndex::start(&environment, Arc::clone(&own_round) as _, round_timeout);
+    let read_index = Arc::new(SharedReadIndex { leader: Arc::clone(&own_round), rounds });
     let remote_round = RemoteReadIndex {
-        own: read_index.clone(),
+        own: own_round,
         own_id: identity.node_id,
         leadership: leadership.clone(),
         raft: raft.clone(),
@@ -376,6 +386,7 @@ fn assemble<RT: AsyncRuntime>(
             vote,
             fault,
             barrier,
+            election_timeout: round_timeout,
             peer_handler,
             peer: Arc::new(peer),
             receiver,

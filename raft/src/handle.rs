@@ -175,6 +175,7 @@ pub(crate) struct Inner {
     pub(crate) fault: watch::Receiver<Option<String>>,
     /// Read indexes from the current leader.
     pub(crate) barrier: ReadIndex,
+    pub(crate) election_timeout: Duration,
     pub(crate) peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
     pub(crate) peer: Arc<dyn Peer>,
     pub(crate) receiver: Arc<snapshot::Receiver>,
@@ -196,6 +197,8 @@ const QUORUM_SILENCE_MAX: Duration = Duration::from_millis(1_500);
 
 /// How often a read that waits looks whether that is so.
 const QUORUM_LOOK_EVERY: Duration = Duration::from_millis(250);
+
+const MEMBER_SILENCE_MAX: Duration = Duration::from_secs(3);
 
 impl Handle {
     /// Who this member is.
@@ -375,9 +378,15 @@ impl Handle {
 
     async fn read_index(&self, deadline: Instant) -> Result<LogId, BarrierError> {
         loop {
+            let asked = *self.inner.leadership.borrow();
             match self.inner.barrier.local().await {
                 Err(error) if error.retryable() && Instant::now() + BARRIER_RETRY < deadline => {
-                    tokio::time::sleep(BARRIER_RETRY).await;
+                    let mut leadership = self.leadership();
+                    tokio::select! {
+                        biased;
+                        true = leadership.wait_for(|now| *now != asked).map(|changed| changed.is_ok()) => {}
+                        () = tokio::time::sleep(BARRIER_RETRY) => {}
+                    }
                 }
                 answer => return answer,
             }
@@ -405,6 +414,16 @@ impl Handle {
         let mut answers: Vec<_> = voters.iter().filter_map(since).collect();
         answers.sort_unstable();
         answers.get(voters.len() / 2).copied().into_iter().chain(self.contacts().since_leader_contact()).min()
+    }
+
+    /// Whether `member` refuses connections, or has not responded for three seconds and one and a half election timeouts. Only a
+    /// leader can tell, for as long as it `has_led`.
+    pub async fn has_failed(&self, member: &MemberStatus, has_led: Duration) -> bool {
+        let (timeout, silence) = (self.inner.election_timeout, self.space().since_heard(member.node_id));
+        let address = PeerAddress { node_id: member.node_id, address: member.peer_address.clone() };
+        silence.unwrap_or(has_led).min(has_led) >= MEMBER_SILENCE_MAX.max(timeout * 3 / 2)
+            || silence.is_none_or(|silence| silence > has_led.min(timeout / 4))
+                && self.inner.transport.is_refused(&address).await
     }
 
     /// What this member knows about consensus.

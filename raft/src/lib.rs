@@ -40,7 +40,7 @@ pub mod wake_ups;
 
 pub use convert::{log_id_from_record, log_id_to_record};
 pub use counters::RaftCounters;
-pub use drain::Drain;
+pub use drain::{Drain, Handover};
 pub use force_new::{ForceNewReport, SKIPPED_EVENT_IDS, force_new};
 pub use group::{Options, Retention, Timing, start, start_supervised};
 pub use handle::{Handle, Leadership, MemberStatus, Proposal, Role, Status};

@@ -6,7 +6,7 @@
 use std::{fmt, sync::Arc};
 
 use async_trait::async_trait;
-use futures::stream::BoxStream;
+use futures::{future::BoxFuture, stream::BoxStream};
 use tidemark_proto::peer;
 
 use crate::{stores::Stores, types::NodeId};
@@ -152,6 +152,11 @@ pub trait Peer: Send + Sync + 'static {
 pub trait Transport: Send + Sync + 'static {
     /// A stub for `target`. Connecting happens on first use and again after a failure.
     fn connect(&self, target: &PeerAddress, lane: Lane) -> Arc<dyn Peer>;
+
+    /// Whether the port of `target` refuses a new connection. A timeout or any other error is no refusal.
+    fn is_refused(&self, _target: &PeerAddress) -> BoxFuture<'static, bool> {
+        Box::pin(std::future::ready(false))
+    }
 
     /// Says which store each member has, for calls to show it. A transport that cannot mix members up needs none.
     fn use_stores(&self, _stores: Stores) {}

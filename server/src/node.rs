@@ -277,6 +277,7 @@ impl Node {
             parts,
             security::access_options(&config, (certificate.clone(), grpc.certificates.clone()), admin_token),
         ));
+        consensus.regulate_intake(&api);
         api.scrubber().scrub_after(config.storage.scrub_after);
         let (superseded, serve) = archive::attach(archive, &config, &api, readiness.clone());
         client_tasks.spawn(removal::exit_after(superseded, &supervisor, &removed));
@@ -470,6 +471,8 @@ impl Node {
         // Without a quorum the leases cannot be released, so they expire, and the last records of the audit are lost.
         let last_writes = futures::future::join(self.leases.release_all(), self.api.access().flush_audit());
         let _ = tokio::time::timeout(RELEASE_TIMEOUT, last_writes).await;
+        let (_handover, ()) =
+            tokio::join!(self.raft.drain().prepare_handover(), self.api.forwarded_consumers_left());
         self.hand_over().await;
         self.client_tasks.stop();
         self.listeners.cancel();

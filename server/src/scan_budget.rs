@@ -53,6 +53,13 @@ impl ScanBudget {
         u64::try_from(self.clock.monotonic().saturating_sub(self.began).as_millis()).unwrap_or(u64::MAX)
     }
 
+    /// How much is used of the keys or of the time, whichever is more, in percent and rounded up.
+    pub(crate) fn used_percent(&self) -> u32 {
+        let percent =
+            |used: u64, allowed: u128| (u128::from(used) * 100).div_ceil(allowed.max(1)).min(100) as u32;
+        percent(self.keys, self.keys_max.into()).max(percent(self.elapsed_ms(), self.time_max.as_millis()))
+    }
+
     /// Keys looked at so far.
     pub fn keys(&self) -> u64 {
         self.keys

@@ -2,7 +2,7 @@
 
 use std::{alloc::System, ops::Range, time::Duration};
 
-use futures::future::join_all;
+use futures::{StreamExt, future::join_all, stream};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use tidemark_proto::v1;
 use tidemark_server::{
@@ -193,5 +193,152 @@ async fn a_long_fire_if_is_decided_during_a_bulk_load() {
     while !node.api().list_scheduled(&waiting, deadline()).await.expect("listed").events.is_empty() {
         save_all(&node, [plain(BOUNDARY, load.next().expect("it is decided before the load ends"))]).await;
     }
+    node.shutdown().await;
+}
+
+fn of_type(event_type: &str) -> Option<v1::Query> {
+    let criteria = vec![v1::Criterion { tags: vec![v1::Tag::new("__eventType", "", event_type)] }];
+    Some(v1::Query { criteria, ..Default::default() })
+}
+
+/// The allocations of one event that is appended, comes due and is read, and the entries of 20 such rounds.
+async fn scheduled_rounds(node: &Node) -> (usize, u64) {
+    let entries = async || node.api().cluster_info().await.members[0].last_log_index;
+    let (mut least, before) = (usize::MAX, entries().await);
+    for _ in 0..20 {
+        let region = Region::new(ALLOCATOR);
+        let delivery = Some(v1::event_to_save::Delivery::DelayMs(5));
+        let events = vec![v1::EventToSave {
+            event_type: "Paid".into(),
+            data: "{}".into(),
+            delivery,
+            ..Default::default()
+        }];
+        save_all(node, [v1::SaveEventsRequest { boundary: BOUNDARY.into(), events, ..Default::default() }])
+            .await;
+        all_happened(node, BOUNDARY).await;
+        least = least.min(region.change().allocations);
+    }
+    (least, entries().await - before)
+}
+
+async fn all_happened(node: &Node, boundary: &str) {
+    let waiting = v1::ListScheduledRequest { boundary: boundary.into(), count: 1, ..Default::default() };
+    loop {
+        tokio::time::sleep(Duration::from_millis(25)).await;
+        if node.api().list_scheduled(&waiting, deadline()).await.expect("listed").events.is_empty() {
+            return;
+        }
+    }
+}
+
+/// Each append made every group of the boundary search and log its floor, and each due event woke every subscription.
+#[tokio::test]
+async fn readers_of_other_types_add_nothing_to_an_event() {
+    let _alone = ALONE.lock().await;
+    let node = indexed_node().await;
+    let alone = scheduled_rounds(&node).await;
+    for name in (0..100).map(|number| format!("other{number}")) {
+        let (boundary, query) = (BOUNDARY.to_owned(), of_type(&name));
+        let request = v1::CatchUpSubscribeToEventsRequest {
+            boundary: boundary.clone(),
+            query: query.clone(),
+            ..Default::default()
+        };
+        tokio::spawn(node.api().subscribe(&request, deadline()).await.expect("subscribed").count());
+        let create = Some(v1::GroupDefinition { name: name.clone(), query, ..Default::default() });
+        let open = v1::ConsumeOpen { boundary, group: name, credit: 1, create, ..Default::default() };
+        let open = v1::ConsumeRequest { item: Some(v1::consume_request::Item::Open(open)) };
+        let mut consumer =
+            node.api().consume(stream::iter([Ok(open)]).chain(stream::pending()).boxed(), deadline());
+        consumer.next().await.expect("answered").expect("started");
+        tokio::spawn(consumer.count());
+    }
+    let beside = scheduled_rounds(&node).await;
+    assert!(
+        beside.0 < alone.0 + 300 && beside.1 < alone.1 + 50,
+        "{alone:?} alone, {beside:?} beside readers"
+    );
+    node.shutdown().await;
+}
+
+/// Each deadline without an index read its whole boundary, and nothing asked for the index.
+#[tokio::test]
+async fn deadlines_without_an_index_share_their_searches() {
+    let _alone = ALONE.lock().await;
+    let node = indexed_node().await;
+    let save = async |events| {
+        save_all(&node, [v1::SaveEventsRequest { boundary: UNINDEXED.into(), events, ..Default::default() }])
+            .await
+    };
+    save(openings(0..3_000, 1).flat_map(|request| request.events).collect()).await;
+    let cost = async |accounts| {
+        let overdue = |mut request: v1::SaveEventsRequest| v1::EventToSave {
+            event_type: "Overdue".into(),
+            fire_if: request.consistency,
+            delivery: Some(v1::event_to_save::Delivery::DelayMs(1)),
+            ..request.events.remove(0)
+        };
+        let region = Region::new(ALLOCATOR);
+        save(openings(accounts, 1).map(overdue).collect()).await;
+        all_happened(&node, UNINDEXED).await;
+        region.change().allocations
+    };
+    let (one, many) = (cost(5_000..5_001).await, cost(2_950..3_250).await);
+    assert!(many < 40 * one, "{one} allocations for one deadline, and {many} for 300");
+    let overdue = v1::CountEventsRequest {
+        boundary: UNINDEXED.into(),
+        query: of_type("Overdue"),
+        ..Default::default()
+    };
+    assert_eq!(node.api().count_events(overdue, deadline()).await.expect("counted").count, 251);
+    assert_eq!(node.api().cluster_info().await.members[0].costly_conditions[0].fields, ["account"]);
+    node.shutdown().await;
+}
+
+/// All long checks waited in one queue.
+#[tokio::test]
+async fn boundaries_take_turns_with_deadlines_that_can_share_no_search() {
+    let _alone = ALONE.lock().await;
+    let mut config =
+        Config { engine: Engine::Memory, listen: Address::new("127.0.0.1", 0), ..Config::default() };
+    (config.limits.check_scan_ms, config.limits.check_scan_keys) = (300_000, 3_000);
+    let node = Node::start(config).await.expect("it starts");
+    node.recovered().await;
+    let mut deadlines = Vec::new();
+    for (boundary, count) in [(UNINDEXED, 1_000), (BOUNDARY, 1)] {
+        let definition = Some(v1::BoundaryDefinition { name: boundary.into(), ..Default::default() });
+        node.api()
+            .create_boundary(v1::CreateBoundaryRequest { definition, ..Default::default() }, deadline())
+            .await
+            .expect("created");
+        let save = |events| v1::SaveEventsRequest { boundary: boundary.into(), events, ..Default::default() };
+        let v1::SaveEventsRequest { events, consistency: mut fire_if, .. } =
+            openings(0..1, 1_500).next().expect("there is one");
+        fire_if[0].query.as_mut().expect("it has one").criteria[0].tags =
+            vec![v1::Tag::new("account", "gt", "z")];
+        let delivery = Some(v1::event_to_save::Delivery::DelayMs(1));
+        deadlines.push(save(vec![
+            v1::EventToSave {
+                event_type: "Overdue".into(),
+                fire_if,
+                delivery,
+                ..events[0].clone()
+            };
+            count
+        ]));
+        save_all(&node, [save(events)]).await;
+    }
+    for request in deadlines {
+        save_all(&node, [request]).await;
+    }
+    all_happened(&node, BOUNDARY).await;
+    let overdue = v1::CountEventsRequest {
+        boundary: UNINDEXED.into(),
+        query: of_type("Overdue"),
+        ..Default::default()
+    };
+    let before = node.api().count_events(overdue, deadline()).await.expect("counted").count;
+    assert!(before < 900, "it waited for {before} deadlines of the other boundary");
     node.shutdown().await;
 }

@@ -148,9 +148,9 @@ pub struct Chunk {
     pub archive_changed: bool,
     /// Boundaries that events were written to, or that changed themselves: their readers must be woken.
     pub touched: Vec<BoundaryHash>,
-    /// Those of them that have more than new events: their row, their indexes or their groups changed, or events came due. Sorted.
+    /// Those of them that have more than new events: their row, their indexes or their groups changed, or many events came due. Sorted.
     pub changed: Vec<BoundaryHash>,
-    /// The hashes of the new events' types and of their values in indexed fields; nothing if they are too many.
+    /// The hashes of the types of new and due events, and of their values in indexed fields; nothing if they are too many.
     pub values: Option<Vec<u64>>,
     /// Whether the readers of all boundaries must be woken.
     pub all_touched: bool,

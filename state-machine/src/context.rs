@@ -4,6 +4,8 @@
 //! all of its observations hold when it is applied. The leader checks them against the history, outside of apply, on
 //! a snapshot; the snapshot's frontier goes into the log with the save, and apply checks what became visible after it.
 
+mod basis;
+
 use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use bytes::Bytes;
@@ -11,11 +13,13 @@ use prost::Message;
 use tidemark_proto::record;
 use tidemark_storage::Position;
 
+pub use self::basis::Basis;
 use crate::{
     access::Verifier,
     fault::Malformed,
     query::{Comparison, Criterion, Predicate, Query, Tag},
     read::PreparedQuery,
+    seeded,
 };
 
 /// One fact: the latest visible event that matches `query` is the one at `position`, or as its [`ObservationKind`] says.
@@ -56,6 +60,8 @@ pub struct WriteContext {
     encoded: Bytes,
     /// No part of `encoded`, which readers get.
     verifier: Verifier,
+    /// No part of `encoded` either.
+    basis: Option<Box<Basis>>,
 }
 
 impl WriteContext {
@@ -80,6 +86,7 @@ impl WriteContext {
             kinds,
             encoded,
             verifier: Verifier::default(),
+            basis: None,
         }
     }
 
@@ -87,6 +94,7 @@ impl WriteContext {
     #[must_use]
     pub fn and(&self, more: impl Iterator<Item = (Observation, ObservationKind)>) -> Self {
         Self::of_kinds(self.iter().map(|(own, kind)| (own.clone(), kind)).chain(more).collect())
+            .with_basis(self.basis().filter(|_| !seeded!(GuardDropsBasis)))
     }
 
     /// A `fire_if` that also fails if one of the `missed` events comes after the position of its observation.
@@ -173,6 +181,16 @@ impl WriteContext {
 
     pub(crate) fn verifier(&self) -> &Verifier {
         &self.verifier
+    }
+
+    /// The context of a decision that may have read a stale view.
+    #[must_use]
+    pub fn with_basis(self, basis: Option<Basis>) -> Self {
+        Self { basis: basis.map(Box::new), ..self }
+    }
+
+    pub(crate) fn basis(&self) -> Option<Basis> {
+        self.basis.as_deref().copied()
     }
 
     /// The encoded form.

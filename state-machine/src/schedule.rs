@@ -4,15 +4,17 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use tidemark_storage::{Direction, KeyRange, Read, tables};
+use tidemark_storage::{Direction, EventKey, KeyRange, Read, tables};
 
 use crate::{
     fault::Fault,
     first_format::is_first_format,
     lease::{self, LeaseTime},
+    query::LazyFields,
     read,
-    scan::first_key,
+    scan::{first_key, some_keys},
     state::State,
+    stored_event::Event,
 };
 
 #[doc(hidden)]
@@ -20,6 +22,10 @@ pub use TimeEffects as Passed;
 
 /// Boundaries that one chunk wakes one by one; beyond them it wakes the readers of all boundaries.
 const WOKEN_MAX: usize = 256;
+
+/// Due events, and their bytes, whose values one chunk reads; beyond them it wakes all readers of their boundaries.
+const ANNOUNCED_MAX: usize = 256;
+const ANNOUNCED_BYTES_MAX: usize = 1 << 20;
 
 /// No such moment.
 const NEVER: u64 = u64::MAX;
@@ -166,9 +172,36 @@ impl State<'_> {
         Ok((passed, NextMoments::of(due_ms, [expiry_ms, wait_ms, lease_ms])))
     }
 
+    /// Wakes the readers that an event which has come due may concern, as if it were new.
+    pub(crate) fn announce_due(&mut self, key: EventKey) -> Result<(), Fault> {
+        let boundary = self.boundary(key.boundary)?.filter(|known| known.state.keeps_rows());
+        if let Some(incarnation) = boundary.map(|known| known.incarnation)
+            && self.due_bytes < ANNOUNCED_BYTES_MAX
+            && let Some(value) = self.overlay.get(&tables::event_key(&key))?
+        {
+            self.due_bytes += value.len();
+            let (event, indexes) = (Event::decode(key, value)?, self.indexes(key.boundary, incarnation)?);
+            let recent = &mut self.cache.recent_values;
+            recent.add_type(key, &event.stored.event_type);
+            indexes.entries_and_values(
+                &mut LazyFields::of(&event),
+                |_| false,
+                |name, value| recent.add(key, name, value),
+            );
+            self.appended.insert(key.boundary);
+        } else {
+            self.touched.insert(key.boundary);
+        }
+        Ok(())
+    }
+
     /// Wakes the readers of boundaries whose events have come due.
     fn touch_due(&mut self, from_ms: u64, now_ms: u64) -> Result<(), Fault> {
         let mut range = tables::schedule_range(from_ms, now_ms);
+        let rows = some_keys(&self.overlay, &range, ANNOUNCED_MAX + 1)?;
+        if rows.len() <= ANNOUNCED_MAX {
+            return rows.iter().try_for_each(|row| self.announce_due(tables::parse_schedule_key(row)?.1));
+        }
         for _ in 0..WOKEN_MAX {
             let Some(row) = first_key(&self.overlay, &range)? else { return Ok(()) };
             let (due_ms, key) = tables::parse_schedule_key(&row)?;

@@ -112,6 +112,18 @@ mod planted {
         FloorPassesUnsettled,
         /// Events of one value are with several consumers at a time, although their group is ordered by it.
         KeysOverlap,
+        /// A new leader delivers the events that consumers of its predecessor may hold.
+        NoDoubts,
+        /// A new leader overlooks that a consumer may hold an event that has expired or was skipped.
+        LossesUnnoticed,
+        /// A leader goes on delivering after it has logged what its consumers hold.
+        DeliversAfterHandover,
+        /// A leader delivers without removing the record of a handover.
+        HandoverKept,
+        /// A leader extends a delivery without a read barrier.
+        ExtendsUnconfirmed,
+        /// A deposed leader delivers from its successor's state.
+        DeliversLaterTerms,
         /// Events are removed although a consumer group has them parked, or is to have them again.
         RemovesParked,
         /// The tail check does not know what was removed since the history check.
@@ -166,6 +178,18 @@ mod planted {
         CommitNeverWritten,
         /// The notice of a commit waits for the next entry without a timeout.
         NoticeNeverSent,
+        /// A follower that the leader refuses stands for election without asking the others.
+        ElectsWithoutPreVote,
+        /// A follower grants pre-votes although its leader accepts connections again.
+        LeaseStaysCancelled,
+        /// A read shares a round of the barrier that began before it.
+        ReadJoinsRunningRound,
+        /// A follower's request for a read index confirms the leader, whatever its vote.
+        AnyVoteConfirms,
+        /// A follower's request for a read index counts as a quorum.
+        AskerIsQuorum,
+        /// A failed member loses all its leases, also those that nothing fences.
+        RevokesEveryLease,
         /// Retention removes events that a subscriber, a relay or a conditional event holds.
         TrimsPastHold,
         /// A reader skips removed events without an error.
@@ -232,6 +256,20 @@ mod planted {
         ErasureIgnoresRenames,
         /// Conditions see only the names that they have.
         ConditionsIgnoreRenames,
+        /// A decision commits although an event that it has read has expired.
+        BasisIgnoresExpiry,
+        /// A decision commits although retention has removed an event that it has read.
+        BasisIgnoresCut,
+        /// The token of a view stays valid after an erasure.
+        BasisIgnoresErasure,
+        /// The token of a view is valid in another boundary.
+        BasisIgnoresIncarnation,
+        /// The token of a view is valid in a restored cluster.
+        BasisIgnoresCluster,
+        /// An append loses its basis when the guard of a rename is added.
+        GuardDropsBasis,
+        /// The values of a consumer whose node has failed go to other consumers at once.
+        CutOffCountsAsLeft,
         /// A node serves although it cannot read the records after its cluster's last one.
         ServesInDoubt,
         /// A promotion does not check that its standbys can start.
@@ -242,7 +280,7 @@ mod planted {
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 101] = [
+        pub const ALL: [(&'static str, Self); 120] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -281,6 +319,12 @@ mod planted {
             ("any-attempt-counts", Self::AnyAttemptCounts),
             ("floor-passes-unsettled", Self::FloorPassesUnsettled),
             ("keys-overlap", Self::KeysOverlap),
+            ("no-doubts", Self::NoDoubts),
+            ("losses-unnoticed", Self::LossesUnnoticed),
+            ("delivers-after-handover", Self::DeliversAfterHandover),
+            ("handover-kept", Self::HandoverKept),
+            ("extends-unconfirmed", Self::ExtendsUnconfirmed),
+            ("delivers-later-terms", Self::DeliversLaterTerms),
             ("removes-parked", Self::RemovesParked),
             ("removal-unseen", Self::RemovalUnseen),
             ("fires-early", Self::FiresEarly),
@@ -308,6 +352,12 @@ mod planted {
             ("stale-definitions", Self::StaleDefinitions),
             ("commit-never-written", Self::CommitNeverWritten),
             ("notice-never-sent", Self::NoticeNeverSent),
+            ("elects-without-pre-vote", Self::ElectsWithoutPreVote),
+            ("lease-stays-cancelled", Self::LeaseStaysCancelled),
+            ("read-joins-running-round", Self::ReadJoinsRunningRound),
+            ("any-vote-confirms", Self::AnyVoteConfirms),
+            ("asker-is-quorum", Self::AskerIsQuorum),
+            ("revokes-every-lease", Self::RevokesEveryLease),
             ("trims-past-hold", Self::TrimsPastHold),
             ("gap-untold", Self::GapUntold),
             ("after-ignores-cut", Self::AfterIgnoresCut),
@@ -341,6 +391,13 @@ mod planted {
             ("preview-skips-scheduled", Self::PreviewSkipsScheduled),
             ("erasure-ignores-renames", Self::ErasureIgnoresRenames),
             ("conditions-ignore-renames", Self::ConditionsIgnoreRenames),
+            ("basis-ignores-expiry", Self::BasisIgnoresExpiry),
+            ("basis-ignores-cut", Self::BasisIgnoresCut),
+            ("basis-ignores-erasure", Self::BasisIgnoresErasure),
+            ("basis-ignores-incarnation", Self::BasisIgnoresIncarnation),
+            ("basis-ignores-cluster", Self::BasisIgnoresCluster),
+            ("guard-drops-basis", Self::GuardDropsBasis),
+            ("cut-off-counts-as-left", Self::CutOffCountsAsLeft),
             ("serves-in-doubt", Self::ServesInDoubt),
             ("promotes-unchecked", Self::PromotesUnchecked),
             ("take-over-ignores-erasures", Self::TakeOverIgnoresErasures),

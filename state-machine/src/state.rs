@@ -121,7 +121,9 @@ pub(crate) struct State<'a> {
     stored: (ClockMs, EventId),
     /// Boundaries whose counters are not written yet.
     counted: BTreeSet<BoundaryHash>,
-    /// Boundaries that events were written to.
+    /// How much of the events that came due was read for their values, in bytes.
+    pub(crate) due_bytes: usize,
+    /// Boundaries that events were written to, or in which events came due.
     pub(crate) appended: BTreeSet<BoundaryHash>,
     /// Boundaries that have changed in another way.
     pub(crate) touched: BTreeSet<BoundaryHash>,
@@ -150,6 +152,7 @@ impl<'a> State<'a> {
             term: 0,
             stored,
             counted: BTreeSet::new(),
+            due_bytes: 0,
             appended: BTreeSet::new(),
             touched: BTreeSet::new(),
             all_touched: false,

@@ -89,6 +89,8 @@ pub struct History {
     pub stored_addresses: BTreeSet<String>,
     /// The appends to boundaries whose schemas change.
     pub judged: Vec<Judged>,
+    /// What the views of acknowledged optimistic decisions had lost before their appends were sent.
+    pub lost_before_decision: Vec<String>,
     /// The archive of a simulated run.
     pub archive: Archived,
 }

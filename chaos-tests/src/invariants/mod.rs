@@ -82,6 +82,7 @@ pub const ALL: &[(&str, Check)] = &[
     ("contexts_held", contexts_held::check),
     ("conflicts_true", conflicts_true::check),
     ("one_winner", one_winner::check),
+    ("views_current", contexts::views_current::check),
     ("balances_continue", balances_continue::check),
     ("money_conserved", money_conserved::check),
     ("one_registration", one_registration::check),

@@ -1,5 +1,7 @@
 //! Streams of consumers to simulated nodes, and what leaders send on them.
 
+pub mod failovers;
+
 use std::sync::Arc;
 
 use futures::StreamExt;

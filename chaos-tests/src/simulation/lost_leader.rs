@@ -55,10 +55,38 @@ pub fn leader_full(seed: u64) -> Result<Duration, Failure> {
     in_simulated_time(seed, fill(seed))
 }
 
+/// Kills the leader, opens a consumer at each other node at once, and gives their first responses.
+///
+/// # Errors
+///
+/// [`Failure`].
+pub fn consumers_after_kill(
+    seed: u64,
+) -> Result<Vec<Option<Result<v1::ConsumeResponse, ApiError>>>, Failure> {
+    in_simulated_time(seed, async {
+        let (cluster, leader) = begin(seed).await?;
+        cluster.nodes[&leader].crash(super::node::Crash::Kill);
+        let open = v1::ConsumeOpen {
+            boundary: BOUNDARY.to_owned(),
+            group: "billing".to_owned(),
+            create: Some(v1::GroupDefinition { name: "billing".to_owned(), ..Default::default() }),
+            ..Default::default()
+        };
+        let first = async |node| {
+            crate::workloads::Nodes::consume(&cluster, node, open.clone())?.responses.recv().await
+        };
+        Ok(join_all((1..=NODES).filter(|node| *node != leader).map(first)).await)
+    })
+}
+
 /// A cluster in which nothing is wrong, and its leader.
 pub(super) async fn begin(seed: u64) -> Result<(Cluster, u64), Failure> {
+    begin_with(NODES, seed).await
+}
+
+pub(super) async fn begin_with(nodes: u64, seed: u64) -> Result<(Cluster, u64), Failure> {
     let mut random = SmallRng::seed_from_u64(seed);
-    let cluster = Cluster::new(NODES, random.random(), &profile(&mut random), &Trace::begin());
+    let cluster = Cluster::new(nodes, random.random(), &profile(&mut random), &Trace::begin());
     cluster.start_all();
     create_boundary(&cluster, BOUNDARY, 1).await?;
     converge(&cluster).await?;

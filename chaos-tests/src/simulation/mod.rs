@@ -15,6 +15,7 @@ mod drain;
 mod duty;
 mod environment;
 mod executor;
+pub mod failover;
 pub mod histories;
 pub mod leases;
 mod leftovers;
@@ -36,6 +37,7 @@ pub mod sweep;
 pub(crate) mod trace;
 
 pub use archive::alone::archive_alone;
+pub use consumer::failovers;
 pub(crate) use node::CLOCKS;
 pub use run::{Failure, Run, Summary, run, run_on, run_with_archive};
 pub use snapshot::{slow_snapshot, snapshot_catch_up};

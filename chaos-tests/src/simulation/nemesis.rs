@@ -39,6 +39,7 @@ impl Nemesis {
                 70..80 => self.weather(),
                 80..85 => self.jump_clock(),
                 85..95 if self.slows_disks => self.slow_disk(),
+                90..100 => self.reject(),
                 _ => {}
             }
             self.start_some();
@@ -99,6 +100,15 @@ impl Nemesis {
         };
         self.note(format!("cut {ways:?}"));
         self.cluster.network.cut(ways);
+    }
+
+    fn reject(&mut self) {
+        let Some(leader) = self.cluster.leader() else { return };
+        let others =
+            (1..=self.cluster.count()).filter(|other| *other != leader && self.random.random_bool(0.8));
+        let others = Vec::from_iter(others);
+        self.note(format!("a firewall rejects connections between {leader} and {others:?}"));
+        self.cluster.network.reject(leader, others);
     }
 
     fn heal(&mut self) {

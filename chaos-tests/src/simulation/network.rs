@@ -5,8 +5,13 @@
 //! is healed. Where only one way is cut, messages go the other way for a while; then the connection is broken, too,
 //! because no acknowledgements return, and no new one can be made.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_raft::peer::{Lane, Peer, PeerAddress, PeerError, Transport};
@@ -84,6 +89,8 @@ struct State {
     receivers: BTreeMap<u64, Receiver>,
     /// Ways that are cut, each with the time since when.
     cut: BTreeMap<(u64, u64), Instant>,
+    /// Ways on which a firewall resets and refuses connections.
+    rejected: BTreeSet<(u64, u64)>,
 }
 
 /// The network. Clones are the same one.
@@ -103,6 +110,7 @@ impl Network {
             quality: Quality::GOOD,
             receivers: BTreeMap::new(),
             cut: BTreeMap::new(),
+            rejected: BTreeSet::new(),
         };
         Self { state: Arc::new(Mutex::new(state)), changes: watch::Sender::new(0), trace }
     }
@@ -123,8 +131,23 @@ impl Network {
         self.changes.send_modify(|change| *change += 1);
     }
 
+    /// Puts a firewall that rejects between `node` and each of `others`.
+    pub fn reject(&self, node: u64, others: impl IntoIterator<Item = u64>) {
+        self.state
+            .lock()
+            .rejected
+            .extend(others.into_iter().flat_map(|other| [(node, other), (other, node)]));
+    }
+
+    pub(super) async fn is_refused(&self, way: Way) -> bool {
+        let has_arrived = self.arrival(way, self.send(way)).await.is_ok();
+        let state = self.state.lock();
+        state.rejected.contains(&(way.from, way.to)) || has_arrived && !state.receivers.contains_key(&way.to)
+    }
+
     /// Repairs all ways.
     pub fn heal(&self) {
+        self.state.lock().rejected.clear();
         self.state.lock().cut.clear();
         self.changes.send_modify(|change| *change += 1);
     }
@@ -175,6 +198,9 @@ impl Network {
             return Err(broken());
         };
         tokio::time::sleep_until(due).await;
+        if self.state.lock().rejected.contains(&(way.from, way.to)) {
+            return Err(broken());
+        }
         let give_up = Instant::now() + KEEP_ALIVE;
         let mut changes = self.changes.subscribe();
         while self.state.lock().cut.contains_key(&(way.from, way.to)) {
@@ -201,5 +227,11 @@ impl Transport for SimulatedTransport {
     fn connect(&self, target: &PeerAddress, _lane: Lane) -> Arc<dyn Peer> {
         // Every call and stream has a connection of its own, so lanes cannot disturb each other.
         Arc::new(Stub::new(self.network.clone(), self.sender.clone(), target))
+    }
+
+    fn is_refused(&self, target: &PeerAddress) -> BoxFuture<'static, bool> {
+        let network = self.network.clone();
+        let way = Stub::new(network.clone(), self.sender.clone(), target).way("dial");
+        Box::pin(async move { network.is_refused(way).await })
     }
 }

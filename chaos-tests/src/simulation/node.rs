@@ -296,6 +296,7 @@ impl Node {
         if self.inner.profile.decides_fire_if {
             conditional::start(raft.clone(), &environment, write_path.clone());
         }
+        cluster_nonce::start(raft.clone(), &environment);
         features::start(raft.clone(), &environment, write_path.clone());
         let router = Arc::new(Router::new(raft.clone(), environment.clone(), write_path));
         let leases =
@@ -339,7 +340,6 @@ impl Node {
             }),
         )));
         let guard = self.inner.site.get().map(|(config, archive)| {
-            cluster_nonce::start(raft.clone(), &environment);
             let (superseded, guard) = attach(Some(archive.clone()), config, &api, (*readiness).clone());
             let itself = self.clone();
             executor.spawn(Box::pin(async move {

@@ -36,6 +36,7 @@ use crate::{
         erasure::ErasureClient,
         groups::Groups,
         ledger::{Entry, Kind, LedgerClient},
+        optimistic::OptimisticClient,
         registration::{Claim, RegistrationClient},
         retention::RetentionClient,
         revocations::Revocations,
@@ -388,6 +389,8 @@ async fn simulate(nodes: u64, seed: u64, archives: bool) -> Result<Run, Failure>
     if scrubs.is_some() {
         let client = ErasureClient::new(random.random(), cluster.clone(), "people".to_owned(), until);
         books.push(tokio::spawn(client.run(Arc::clone(&history))));
+    } else if !consumes {
+        books.push(tokio::spawn(OptimisticClient::run(seed, cluster.clone(), Arc::clone(&history), until)));
     }
     while Instant::now() < until {
         tokio::time::sleep(LOG_CHECK_INTERVAL).await;

@@ -46,7 +46,7 @@ impl Stub {
         Self { network, sender, to, member: target.node_id }
     }
 
-    fn way(&self, kind: &'static str) -> Way {
+    pub(super) fn way(&self, kind: &'static str) -> Way {
         Way { from: self.sender.node, to: self.to, kind }
     }
 

@@ -48,6 +48,10 @@ pub(super) const SUBSCRIBER: Reader = "projection";
 pub(super) enum Step {
     /// The event was acknowledged.
     Appended(Event),
+    /// An optimistic decision was acknowledged, after a linearizable read had shown that its view had `lost` this.
+    Decided {
+        lost: Option<String>,
+    },
     Listed(Listing),
     /// A command took effect, between a `Listed` and `after`. Its caller was told that it may cost `announced` events.
     Commanded {

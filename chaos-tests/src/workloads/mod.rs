@@ -11,6 +11,7 @@ pub mod erasure;
 pub mod groups;
 pub mod ledger;
 mod newest_seen;
+pub mod optimistic;
 mod reads;
 pub mod registration;
 mod requests;

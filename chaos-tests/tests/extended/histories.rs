@@ -75,12 +75,12 @@ mod seeded_faults {
 
     #[test]
     fn a_preview_without_scheduled_events_announces_too_few() {
-        caught(35, SeededFault::PreviewSkipsScheduled, "losses_announced");
+        caught(68, SeededFault::PreviewSkipsScheduled, "losses_announced");
     }
 
     #[test]
     fn a_trim_past_a_hold_loses_events() {
-        caught(0, SeededFault::TrimsPastHold, "losses_announced");
+        caught(1, SeededFault::TrimsPastHold, "losses_announced");
     }
 
     #[test]
@@ -100,7 +100,27 @@ mod seeded_faults {
 
     #[test]
     fn conditions_that_ignore_renames_let_an_order_be_paid_twice() {
-        caught(53, SeededFault::ConditionsIgnoreRenames, "rules_hold");
+        caught(68, SeededFault::ConditionsIgnoreRenames, "rules_hold");
+    }
+
+    #[test]
+    fn a_token_that_outlasts_an_erasure_lets_a_stale_decision_commit() {
+        caught(2, SeededFault::BasisIgnoresErasure, "views_current");
+    }
+
+    #[test]
+    fn a_token_of_another_boundary_lets_a_stale_decision_commit() {
+        caught(8, SeededFault::BasisIgnoresIncarnation, "views_current");
+    }
+
+    #[test]
+    fn a_token_that_outlasts_a_restore_lets_a_stale_decision_commit() {
+        caught(13, SeededFault::BasisIgnoresCluster, "views_current");
+    }
+
+    #[test]
+    fn a_guard_that_drops_the_basis_lets_a_stale_decision_commit() {
+        caught(2, SeededFault::GuardDropsBasis, "views_current");
     }
 
     #[test]

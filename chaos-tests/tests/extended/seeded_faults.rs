@@ -6,6 +6,7 @@
 use tidemark_chaos_tests::simulation::{
     self, Failure, Run,
     clocks::{Wrong, wrong_clocks},
+    failovers::{Setback, values_at_once},
     leases::{Trouble, holder_in_trouble},
 };
 use tidemark_state_machine::seeded_faults::SeededFault;
@@ -22,7 +23,7 @@ fn caught(first: u64, faults: &[&str], invariants: &[&str]) {
 
 /// The same with another simulation, for what takes luck in ordinary ones.
 #[track_caller]
-fn caught_by(simulation: fn(u64) -> Result<Run, Failure>, first: u64, faults: &[&str], invariants: &[&str]) {
+fn caught_by<T>(simulation: fn(u64) -> Result<T, Failure>, first: u64, faults: &[&str], invariants: &[&str]) {
     let named = |name: &&str| SeededFault::named(name).expect("there is a fault of this name").plant();
     let _planted: Vec<_> = faults.iter().map(named).collect();
     for seed in (first..SEEDS_MAX).chain(0..first) {
@@ -64,8 +65,18 @@ fn a_missing_tail_check_gives_one_name_to_two() {
 }
 
 #[test]
+fn a_basis_that_ignores_expiry_lets_a_stale_decision_commit() {
+    caught(2, &["basis-ignores-expiry"], &["views_current"]);
+}
+
+#[test]
+fn a_basis_that_ignores_the_cut_lets_a_stale_decision_commit() {
+    caught(2, &["basis-ignores-cut"], &["views_current"]);
+}
+
+#[test]
 fn a_frontier_that_is_one_event_ahead_hides_that_event() {
-    caught(51, &["frontier-late"], &["contexts_held"]);
+    caught(59, &["frontier-late"], &["contexts_held"]);
 }
 
 #[test]
@@ -76,6 +87,16 @@ fn a_key_that_is_looked_up_last_makes_a_save_conflict_with_itself() {
 #[test]
 fn a_conflict_without_a_barrier_comes_from_a_state_that_is_too_old() {
     caught(10, &["conflict-without-barrier"], &["conflicts_true"]);
+}
+
+#[test]
+fn a_read_that_joins_a_running_round_is_stale() {
+    caught(110, &["read-joins-running-round"], &["linearizable_reads", "latest_linearizable"]);
+}
+
+#[test]
+fn a_revoked_duty_that_nothing_fences_has_two_holders() {
+    caught(16, &["revokes-every-lease"], &["one_holder"]);
 }
 
 #[test]
@@ -149,7 +170,7 @@ fn lease_time_that_jumps_with_the_next_leader_ends_leases_early() {
 #[test]
 fn a_new_leader_that_does_not_move_the_clock_lengthens_leases() {
     let simulation = |seed| holder_in_trouble(seed, Trouble::LeaderClock);
-    caught_by(simulation, 11, &["lease-time-sleeps"], &["leases_run_their_time"]);
+    caught_by(simulation, 77, &["lease-time-sleeps"], &["leases_run_their_time"]);
 }
 
 #[test]
@@ -161,7 +182,7 @@ fn a_leader_that_trusts_its_own_clock_moves_the_replicated_one() {
 #[test]
 fn what_a_paused_holder_still_sends_is_taken_without_a_fence() {
     let simulation = |seed| holder_in_trouble(seed, Trouble::Pause);
-    caught_by(simulation, 2, &["no-fence"], &["fenced_effects"]);
+    caught_by(simulation, 4, &["no-fence"], &["fenced_effects"]);
 }
 
 #[test]
@@ -176,12 +197,12 @@ fn a_lease_that_is_granted_twice_contradicts_its_holder() {
 
 #[test]
 fn a_renewal_under_an_epoch_that_is_over_is_found() {
-    caught(3, &["any-epoch-renews"], &["lease_linearizable"]);
+    caught(7, &["any-epoch-renews"], &["lease_linearizable"]);
 }
 
 #[test]
 fn what_an_old_holder_still_sends_is_taken_without_a_fence() {
-    caught(2, &["no-fence"], &["fenced_effects"]);
+    caught(6, &["no-fence"], &["fenced_effects"]);
 }
 
 #[test]
@@ -241,12 +262,24 @@ fn an_attempt_that_is_not_counted_is_made_again() {
 
 #[test]
 fn a_failure_that_is_said_twice_counts_twice_if_any_attempt_does() {
-    caught(8, &["any-attempt-counts"], &["attempts_counted"]);
+    caught(12, &["any-attempt-counts"], &["attempts_counted"]);
 }
 
 #[test]
 fn events_of_one_value_that_are_with_several_consumers_come_out_of_order() {
     caught(0, &["keys-overlap"], &["keys_in_order"]);
+}
+
+#[test]
+fn each_broken_rule_of_a_change_of_leader_gives_a_value_to_two_consumers() {
+    let broken = &["one_consumer_per_key"];
+    caught_by(|seed| values_at_once(seed, Setback::Kill), 0, &["no-doubts"], broken);
+    caught_by(|seed| values_at_once(seed, Setback::FollowerKill), 0, &["cut-off-counts-as-left"], broken);
+    caught_by(|seed| values_at_once(seed, Setback::Expiry), 0, &["losses-unnoticed"], broken);
+    caught_by(|seed| values_at_once(seed, Setback::SlowHandover), 0, &["delivers-after-handover"], broken);
+    caught_by(|seed| values_at_once(seed, Setback::AbandonedHandover), 0, &["handover-kept"], broken);
+    caught_by(|seed| values_at_once(seed, Setback::Firewall), 27, &["extends-unconfirmed"], broken);
+    caught_by(|seed| values_at_once(seed, Setback::Deposal), 0, &["delivers-later-terms"], broken);
 }
 
 #[test]
@@ -256,7 +289,7 @@ fn a_position_that_goes_back_is_not_kept() {
 
 #[test]
 fn unchecked_ids_are_given_twice_after_a_wrong_start() {
-    caught(2, &["ids-behind", "ids-unchecked"], &["positions_increase", "acknowledged_once"]);
+    caught(9, &["ids-behind", "ids-unchecked"], &["positions_increase", "acknowledged_once"]);
 }
 
 #[test]
@@ -282,7 +315,7 @@ fn a_trim_that_ignores_a_subscriber_passes_its_hold() {
 
 #[test]
 fn a_reader_that_is_not_told_of_the_cut_misses_events() {
-    caught(1, &["gap-untold"], &["no_silent_gap"]);
+    caught(2, &["gap-untold"], &["no_silent_gap"]);
 }
 
 #[test]
@@ -336,12 +369,12 @@ fn a_writer_that_ships_unapplied_entries_is_found() {
 
 #[test]
 fn a_writer_without_conditional_puts_replaces_a_rivals_record() {
-    caught_by(archive, 10, &["overwrites-record"], &["records_never_replaced"]);
+    caught_by(archive, 15, &["overwrites-record"], &["records_never_replaced"]);
 }
 
 #[test]
 fn a_writer_that_ignores_a_collision_breaks_the_chain() {
-    caught_by(archive, 10, &["collision-is-success"], &["records_form_a_chain"]);
+    caught_by(archive, 15, &["collision-is-success"], &["records_form_a_chain"]);
 }
 
 #[test]

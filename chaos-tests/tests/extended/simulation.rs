@@ -206,6 +206,15 @@ fn a_leader_whose_disk_is_full_makes_way_for_another() {
     }
 }
 
+/// Followers refused consumers during the election, and their clients backed off for longer than it took.
+#[test]
+fn a_consumer_waits_at_a_follower_for_the_next_leader() {
+    for seed in 0..3 {
+        let responses = simulation::lost_leader::consumers_after_kill(seed).unwrap();
+        assert!(matches!(responses[..], [Some(Ok(_)), Some(Ok(_))]), "seed {seed}: {responses:?}");
+    }
+}
+
 /// Members that the cluster says have wrong clocks.
 fn far_off(info: &GetClusterInfoResponse) -> Vec<u64> {
     let is_off = |ahead_ms: i64| ahead_ms.unsigned_abs() > info.max_clock_offset_ms;

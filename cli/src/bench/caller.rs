@@ -182,7 +182,7 @@ impl Caller {
         let account = DECIDED.account(&self.load.boundaries, skewed(rand::random()));
         let events = || Decision::events((0..self.load.batch).map(|_| self.event(&account.name)));
         let decide = client.decide(account.boundary, Facts::latest(tag("account").eq(account.name.clone())));
-        match decide.run(|_| Ok::<_, Infallible>(events())).await {
+        match decide.optimistic(self.load.is_optimistic).run(|_| Ok::<_, Infallible>(events())).await {
             Ok(_) => Ok(Answer::Right),
             Err(DecideError::Client(error)) => Err(error),
             Err(_) => Ok(Answer::Wrong),

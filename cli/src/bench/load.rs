@@ -53,6 +53,8 @@ pub enum Freshness {
 pub struct Load {
     /// What each client does.
     pub work: Work,
+    /// Whether decisions are optimistic.
+    pub is_optimistic: bool,
     /// Where to write.
     pub boundaries: Boundaries,
     /// What they have already.

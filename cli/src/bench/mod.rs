@@ -57,6 +57,9 @@ pub struct BenchArgs {
     /// read-at-least: the same reads from the node's local state.
     #[arg(long, value_enum, default_value_t)]
     work: WorkName,
+    /// With --work decide: the first read of a decision does not wait for a quorum.
+    #[arg(long)]
+    optimistic: bool,
     /// Number of concurrent clients, each with one request in flight.
     #[arg(long, default_value = "64")]
     clients: NonZeroUsize,
@@ -162,6 +165,9 @@ struct Report {
 
 /// Runs the command. Always stops the nodes that it started.
 pub async fn run(connection: &Connection, args: BenchArgs, output: Output) -> Result<(), CliError> {
+    if args.optimistic && args.work != WorkName::Decide {
+        return Err(CliError::Usage("--optimistic applies only to decisions: add --work decide"));
+    }
     let scratch = Scratch::new(args.directory.as_deref(), "bench", Keep::Remove)?;
     let mut cluster = None;
     let result = tokio::select! {
@@ -246,6 +252,7 @@ async fn measure(
     let info = client.cluster_info().await?;
     let load = load::Load {
         work: args.work.work(),
+        is_optimistic: args.optimistic,
         boundaries,
         history,
         busy_accounts: args.busy_accounts,

@@ -85,8 +85,8 @@ pub struct Report {
     pub new_leader: u64,
     /// From the kill until the others knew the new leader.
     pub election: Duration,
-    /// The longest time without an acknowledged save.
-    pub longest_gap: Duration,
+    /// The longest time without an acknowledged save after the kill.
+    pub pause: Duration,
     /// Time from the restart of the killed node until it lagged no more than a healthy one.
     pub caught_up_in: Duration,
     /// What the comparison found.
@@ -228,7 +228,7 @@ impl Report {
                 "relayed": self.relayed.as_ref().and_then(|relayed| relayed.as_ref().ok()).map(|found| found.readable),
                 "killed_node": self.killed, "new_leader": self.new_leader, "retries": self.retries,
                 "election_ms": self.election.as_millis() as u64,
-                "without_leader_ms": self.longest_gap.as_millis() as u64,
+                "without_leader_ms": self.pause.as_millis() as u64,
                 "catch_up_ms": self.caught_up_in.as_millis() as u64,
             }));
         }
@@ -239,8 +239,8 @@ impl Report {
         }
         table.print(&output)?;
         output.line(format!(
-            "time without a leader, as a client saw it: {:.2} s; the killed node had caught up {:.2} s after its restart",
-            self.longest_gap.as_secs_f64(),
+            "appends paused for {} ms after the kill; the killed node had caught up {:.2} s after its restart",
+            self.pause.as_millis(),
             self.caught_up_in.as_secs_f64()
         ))?;
         let (tone, text) = if self.holds() {
@@ -291,7 +291,7 @@ mod tests {
             total: 4,
             new_leader: 2,
             election: Duration::ZERO,
-            longest_gap: Duration::ZERO,
+            pause: Duration::ZERO,
             caught_up_in: Duration::ZERO,
             findings: found(&["a", "b", "c", "c"]),
             followed: found(&["a", "b", "c", "c"]),

@@ -1,6 +1,6 @@
-//! Records every acknowledged event of the demo, and the longest gap between acknowledgements.
+//! Records every acknowledged event of the demo, and when it was acknowledged.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use indicatif::ProgressBar;
 use tokio::{sync::watch, time::Instant};
@@ -29,8 +29,7 @@ impl Record {
 /// Remembers acknowledged events in the order of the input.
 pub struct Ledger {
     records: Vec<Record>,
-    last: Option<Instant>,
-    longest_gap: Duration,
+    moments: Vec<Instant>,
     bar: ProgressBar,
     progress: watch::Sender<u64>,
 }
@@ -38,7 +37,7 @@ pub struct Ledger {
 impl Ledger {
     /// Nothing is acknowledged yet; `progress` is told the number of events.
     pub fn new(bar: ProgressBar, progress: watch::Sender<u64>) -> Self {
-        Self { records: Vec::new(), last: None, longest_gap: Duration::ZERO, bar, progress }
+        Self { records: Vec::new(), moments: Vec::new(), bar, progress }
     }
 
     /// All acknowledged events.
@@ -46,18 +45,16 @@ impl Ledger {
         &self.records
     }
 
-    /// The longest time between two acknowledgements.
-    pub fn longest_gap(&self) -> Duration {
-        self.longest_gap
+    /// The longest wait for an acknowledgement that began during `failover`.
+    pub fn pause(&self, failover: &Range<Instant>) -> Duration {
+        let gaps = self.moments.windows(2).filter(|gap| gap[0] < failover.end);
+        gaps.map(|gap| gap[1].saturating_duration_since(gap[0].max(failover.start))).max().unwrap_or_default()
     }
 }
 
 impl Observer for Ledger {
     fn acknowledged(&mut self, batch: &Batch, tally: &Tally) -> Result<(), CliError> {
-        let now = Instant::now();
-        if let Some(last) = self.last.replace(now) {
-            self.longest_gap = self.longest_gap.max(now - last);
-        }
+        self.moments.push(Instant::now());
         self.records.extend(batch.events.iter().map(|event| Record::new(&event.event_id, &event.data)));
         self.bar.set_position(tally.events);
         self.progress.send_replace(tally.events);
@@ -72,23 +69,21 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_longest_time_between_two_acknowledgements_is_kept() {
+    async fn only_a_pause_during_the_failover_counts() {
+        let began = Instant::now();
         let (sender, receiver) = watch::channel(0);
         let mut ledger = Ledger::new(ProgressBar::hidden(), sender);
         let batch = Batch {
             events: vec![EventToSave { event_id: "e".to_owned(), ..EventToSave::default() }],
             ..Batch::default()
         };
-        for (pause_ms, events) in [(5_000, 1), (20, 2), (1_700, 3), (30, 4)] {
+        for (pause_ms, events) in [(1_000, 1), (510, 2), (70, 3), (900, 4)] {
             tokio::time::advance(Duration::from_millis(pause_ms)).await;
             let tally = Tally { events, ..Tally::default() };
             ledger.acknowledged(&batch, &tally).unwrap();
         }
-        assert_eq!(
-            ledger.longest_gap(),
-            Duration::from_millis(1_700),
-            "the wait before the first one is no gap"
-        );
+        let failover = began + Duration::from_millis(1_500)..began + Duration::from_millis(1_550);
+        assert_eq!(ledger.pause(&failover), Duration::from_millis(70));
         assert_eq!((ledger.records().len(), *receiver.borrow()), (4, 4));
     }
 }

@@ -9,6 +9,7 @@ mod securing;
 
 use std::{
     num::{NonZeroU32, NonZeroUsize},
+    ops::Range,
     path::PathBuf,
     time::Duration,
 };
@@ -219,8 +220,8 @@ async fn story(
         killed_at: failover.acknowledged_at_kill,
         total,
         new_leader: failover.new_leader,
-        election: failover.election,
-        longest_gap: ledger.longest_gap(),
+        election: failover.election.end - failover.election.start,
+        pause: ledger.pause(&failover.election),
         caught_up_in: failover.caught_up_in,
         findings,
         followed: checks::compare(acknowledged, &followed.records, &followed.positions),
@@ -237,7 +238,7 @@ struct Failover {
     killed: u64,
     acknowledged_at_kill: u64,
     new_leader: u64,
-    election: Duration,
+    election: Range<Instant>,
     caught_up_in: Duration,
 }
 
@@ -250,16 +251,16 @@ async fn fail_over(
 ) -> Result<Failover, CliError> {
     wait_for(&mut progress, |acknowledged| acknowledged >= total / 2).await;
     let killed = cluster.wait_leader(PATIENCE).await?;
-    cluster.kill(killed).await?;
     let killed_at = Instant::now();
+    cluster.kill(killed).await?;
     let acknowledged_at_kill = *progress.borrow();
     narrator.say(&format!(
         "killed node {killed}, the leader, with SIGKILL after {} events",
         grouped(acknowledged_at_kill)
     ));
     let new_leader = cluster.wait_leader(PATIENCE).await?;
-    let election = killed_at.elapsed();
-    narrator.say(&format!("node {new_leader} leads after {:.2} s", election.as_secs_f64()));
+    let election = killed_at..Instant::now();
+    narrator.say(&format!("node {new_leader} leads after {:.2} s", killed_at.elapsed().as_secs_f64()));
     wait_for(&mut progress, |acknowledged| acknowledged > acknowledged_at_kill).await;
     let restarted_at = Instant::now();
     cluster.start(killed)?;

@@ -144,7 +144,8 @@ impl Driver {
         };
         let mut facts = call.facts.into_iter().map(facts);
         let first = facts.next().ok_or_else(|| shown::failure("unsupported", &"a decision needs facts"))?;
-        let mut decide = facts.fold(client.decide(boundary, first), tidemark_client::Decide::and);
+        let mut decide = facts
+            .fold(client.decide(boundary, first).optimistic(call.optimistic), tidemark_client::Decide::and);
         decide = call.attempts_max.into_iter().fold(decide, tidemark_client::Decide::attempts_max);
         decide = call.events_max.into_iter().fold(decide, tidemark_client::Decide::events_max);
         decide = call.key.into_iter().fold(decide, tidemark_client::Decide::idempotency_key);

@@ -145,6 +145,8 @@ pub struct Decide {
     pub facts: Vec<Facts>,
     pub attempts_max: Option<u32>,
     pub events_max: Option<usize>,
+    #[serde(default)]
+    pub optimistic: bool,
     pub fingerprint: Option<String>,
     pub key: Option<String>,
     pub events: Option<Vec<Event>>,

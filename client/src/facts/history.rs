@@ -94,6 +94,16 @@ impl Mark {
     }
 }
 
+/// What an append tells the cluster about these reads. Nothing without a token: then `first` was read linearizably.
+pub(crate) fn basis(histories: &[History<'_>], first: &v1::ReadState) -> Option<v1::Basis> {
+    let marks = || histories.iter().map(|history| history.mark);
+    Some(v1::Basis {
+        view_token: first.view_token?,
+        first_position: marks().filter_map(|mark| Some(mark.ends?.0)).min().map(position),
+        expires_at_ms: marks().filter_map(|mark| mark.expires_ms).min().unwrap_or(0),
+    })
+}
+
 /// Takes the matches while they are read, so that they need not stay in memory.
 pub trait Fold: Send {
     /// Begins anew.
@@ -135,7 +145,7 @@ impl<'f> History<'f> {
         Self { mark, fold: Some(fold), events: Vec::new() }
     }
 
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.mark = Mark::default();
         self.events.clear();
         if let Some(fold) = &mut self.fold {

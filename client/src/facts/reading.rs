@@ -21,6 +21,7 @@ pub(crate) struct FactReader<'d> {
     boundary: &'d str,
     events_max: usize,
     until: Option<v1::Position>,
+    is_optimistic: bool,
     /// The events in all histories.
     held: AtomicUsize,
 }
@@ -47,7 +48,12 @@ impl<'d> FactReader<'d> {
         events_max: usize,
         until: Option<v1::Position>,
     ) -> Self {
-        Self { client, boundary, events_max, until, held: AtomicUsize::new(0) }
+        Self { client, boundary, events_max, until, is_optimistic: false, held: AtomicUsize::new(0) }
+    }
+
+    /// Without the barrier, if the cluster can check the basis of an append (ADR 060).
+    pub(crate) fn optimistic(self) -> Self {
+        Self { is_optimistic: true, ..self }
     }
 
     /// Also gives the view that fixed the position. The context has the events of `histories` until [`put_back`].
@@ -130,7 +136,7 @@ impl<'d> FactReader<'d> {
         let request = v1::GetLatestByCriteriaRequest {
             boundary: self.boundary.to_owned(),
             criteria,
-            consistency: as_fresh_as(first),
+            consistency: self.consistency(first),
             until_position: self.end(first),
             ..Default::default()
         };
@@ -159,7 +165,7 @@ impl<'d> FactReader<'d> {
             from_position: history.mark.next(),
             count: FEW_EVENTS,
             direction: v1::Direction::Ascending.into(),
-            consistency: as_fresh_as(first),
+            consistency: self.consistency(first),
         };
         match self.client.page_on_stream(&request).await {
             Ok(Some(v1::GetEventsResponse { events, has_more, read_state: Some(view), .. })) => {
@@ -173,7 +179,7 @@ impl<'d> FactReader<'d> {
                 if continues && !has_more {
                     history.mark.pass(head);
                     return Ok(view);
-                } else if !continues || !history.mark.can_continue() {
+                } else if !(continues || self.is_optimistic) || !history.mark.can_continue() {
                     self.clear(history);
                 }
                 request.consistency = as_fresh_as(Some(&view));
@@ -183,6 +189,8 @@ impl<'d> FactReader<'d> {
             Ok(_) | Err(Error::Api(_)) => {}
             Err(error) => return Err(error.into()),
         }
+        // A lagging node must neither replace a cached state nor fill a snapshot.
+        request.consistency = request.consistency.filter(|_| !self.is_optimistic);
         let (states, patience) = (self.client.states(), self.client.options().request_timeout);
         let mut _lead = None;
         if let Some(fold) = &mut history.fold
@@ -238,6 +246,15 @@ impl<'d> FactReader<'d> {
         }
         history.mark.pass(head);
         Ok(Some(view))
+    }
+
+    fn consistency(&self, first: First<'_>) -> Option<v1::ReadConsistency> {
+        match first {
+            None if self.is_optimistic => {
+                Some(v1::ReadConsistency { level: Some(Level::Optimistic(v1::Optimistic {})) })
+            }
+            _ => as_fresh_as(first),
+        }
     }
 
     /// The last position that counts.

@@ -48,6 +48,18 @@ async fn a_scenario_notices_a_schedule_that_it_did_not_expect() {
 }
 
 #[tokio::test]
+async fn an_optimistic_command_reports_an_event_that_its_cached_model_cannot_decode() {
+    let test = Fixture::start().await;
+    let events = [EventToSave::new("StudentSubscribed", "{}")];
+    test.client.save(SaveRequest::new(test.boundary).events(events)).await.unwrap();
+    let count =
+        Event::select(["StudentSubscribed"]).fold_cached(Cached::new("count", 1), 0, |count, _| count + 1);
+    let result =
+        count.decide(Err).execute_with(&test.client, test.boundary, |options| options.optimistic(true)).await;
+    assert!(matches!(result, Err(CommandError::Decode(_))), "{result:?}");
+}
+
+#[tokio::test]
 async fn of_rivals_for_a_name_one_wins_and_one_reminder_is_scheduled() {
     let test = Fixture::start().await;
     let rivals = (0..8).map(|n| {

@@ -2,6 +2,7 @@
 
 mod conditions;
 mod decisions;
+mod optimistic;
 mod read_stream;
 mod sleeping;
 #[path = "../../../proto/tests/vectors/query_texts.rs"]

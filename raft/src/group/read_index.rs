@@ -10,12 +10,13 @@ use openraft::{
     errors::{LinearizableReadError, RaftError},
     raft::AppendEntriesRequest,
 };
-use tidemark_proto::peer::append_entries_response::Result as Answer;
+use tidemark_proto::peer::{ReadIndexRequest, append_entries_response::Result as Answer};
+use tidemark_state_machine::seeded;
 use tokio::sync::watch;
 
 use super::Raft;
 use crate::{
-    barrier::{ReadIndex, Round},
+    barrier::{FollowerReads, ReadIndex, Round},
     convert,
     environment::Environment,
     error::BarrierError,
@@ -112,9 +113,35 @@ impl<RT: AsyncRuntime> Round for LeaderReadIndex<RT> {
     }
 }
 
+/// Needs no round if the follower that asks completes a quorum.
+pub(super) struct SharedReadIndex<RT: AsyncRuntime> {
+    pub(super) leader: Arc<LeaderReadIndex<RT>>,
+    pub(super) rounds: ReadIndex,
+}
+
+#[async_trait]
+impl<RT: AsyncRuntime> FollowerReads for SharedReadIndex<RT> {
+    async fn for_follower(&self, follower: NodeId, vote: Option<Vote>) -> Result<LogId, BarrierError> {
+        let (own_id, metrics) = (self.leader.own_id, self.leader.raft.server_metrics());
+        let is_confirmed = || {
+            let metrics = metrics.borrow_watched();
+            let configs = metrics.membership_config.membership().get_joint_config();
+            (vote == Some(metrics.vote) || seeded!(AnyVoteConfirms))
+                && (is_quorum(configs, &BTreeSet::from([own_id, follower])) || seeded!(AskerIsQuorum))
+        };
+        if is_confirmed() {
+            let committed = self.leader.committed().await?;
+            if is_confirmed() {
+                return Ok(committed);
+            }
+        }
+        self.rounds.local().await
+    }
+}
+
 /// Obtains a read index from the current leader, which may be this member.
 pub(super) struct RemoteReadIndex<RT: AsyncRuntime> {
-    pub(super) own: ReadIndex,
+    pub(super) own: Arc<LeaderReadIndex<RT>>,
     pub(super) own_id: NodeId,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) raft: Raft<RT>,
@@ -126,7 +153,7 @@ impl<RT: AsyncRuntime> Round for RemoteReadIndex<RT> {
     async fn read_index(&self) -> Result<LogId, BarrierError> {
         let leadership = *self.leadership.borrow();
         let leader = match leadership {
-            Leadership::Ready { .. } | Leadership::Preparing => return self.own.local().await,
+            Leadership::Ready { .. } | Leadership::Preparing => return self.own.read_index().await,
             Leadership::Unknown => return Err(BarrierError::NoLeader),
             Leadership::Following { leader } => leader,
         };
@@ -137,7 +164,16 @@ impl<RT: AsyncRuntime> Round for RemoteReadIndex<RT> {
             connect(&*self.environment.transport, metrics.membership_config.membership(), leader)
         };
         let peer = peer.ok_or(BarrierError::NoLeader)?;
-        let answer = peer.read_index(tidemark_proto::peer::ReadIndexRequest {}).await;
+        // Not from the metrics: they may still lack a vote that this member has granted.
+        let vote = self.raft.with_raft_state(|state| convert::vote_to_record(state.vote_ref())).await;
+        let request =
+            ReadIndexRequest { node_id: self.own_id, vote: Some(vote.map_err(|_| BarrierError::Stopped)?) };
+        let mut changes = self.leadership.clone();
+        let answer = tokio::select! {
+            biased;
+            answer = peer.read_index(request) => answer,
+            _ = changes.wait_for(|now| *now != leadership) => return Err(BarrierError::NoLeader),
+        };
         let answer = answer.map_err(|error: PeerError| BarrierError::LeaderUnreachable(error.to_string()))?;
         let log_id = answer.log_id.as_ref().map(convert::log_id_from_record);
         log_id.ok_or_else(|| BarrierError::LeaderUnreachable("a response without a log id".to_owned()))

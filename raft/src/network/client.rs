@@ -310,6 +310,12 @@ impl<RT: AsyncRuntime> NetVote<Types<RT>> for Connection<RT> {
         request: VoteRequest<Types<RT>>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types<RT>>, RPCError<Types<RT>>> {
+        // This member has voted just as its campaign began, and would depose the winner.
+        let stance = *self.shared.contacts.suspicion.stance.lock();
+        if matches!(stance, super::suspicion::Stance::Campaigning(term) if term < request.vote.leader_id().term)
+        {
+            return Ok(VoteResponse::new(crate::types::Vote::new(0, self.target), None, false));
+        }
         let (call, asked) =
             (self.control.pre_vote(messages::vote_request(request)), self.shared.contacts.ask());
         let answer = self.within(RPCTypes::Vote, call).await?;

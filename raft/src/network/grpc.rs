@@ -13,7 +13,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures::StreamExt;
+use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemark_proto::{
     peer::{self, peer_client::PeerClient, peer_server::PeerServer},
@@ -118,6 +118,10 @@ impl Transport for GrpcTransport {
         let call_metadata = CallMetadata::new(&self.identity, target.node_id, Arc::clone(&self.stores));
         let channel = self.channel(&target.address, lane);
         Arc::new(Stub { channel, call_metadata, message_bytes_max: self.options.message_bytes_max })
+    }
+
+    fn is_refused(&self, target: &PeerAddress) -> BoxFuture<'static, bool> {
+        Box::pin(socket::is_refused(target.address.clone()))
     }
 
     fn use_stores(&self, stores: Stores) {

@@ -13,6 +13,7 @@ pub(crate) mod messages;
 pub mod service;
 pub mod socket;
 mod stall;
+pub(crate) mod suspicion;
 pub mod tls;
 
 pub(crate) use client::Network;

@@ -20,9 +20,12 @@ use parking_lot::Mutex;
 use tidemark_proto::peer;
 use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
 
-use super::messages;
+use super::{
+    messages,
+    suspicion::{Stance, Suspicion},
+};
 use crate::{
-    barrier::ReadIndex,
+    barrier::FollowerReads,
     clocks::Readings,
     convert,
     counters::RaftCounters,
@@ -110,6 +113,7 @@ pub struct Contacts {
     pub(crate) lacks_indexes: Mutex<BTreeMap<NodeId, bool>>,
     pub(crate) space: Arc<Space>,
     pub(crate) disks: DiskHealth,
+    pub(crate) suspicion: Suspicion,
     pub(crate) drain: Arc<Drain>,
     /// Monotonic milliseconds of the last message of a leader, plus one; 0: none yet.
     leader_contact: AtomicU64,
@@ -136,6 +140,7 @@ impl Contacts {
             lacks_indexes: Mutex::default(),
             space: Arc::default(),
             disks: DiskHealth::default(),
+            suspicion: Suspicion::default(),
             drain,
             follower_reads: Default::default(),
             leader_contact: AtomicU64::new(0),
@@ -234,9 +239,18 @@ pub(crate) struct Service<RT: AsyncRuntime> {
     pub(crate) stores: Stores,
     pub(crate) activity: Arc<RaftCounters>,
     pub(crate) digests: Arc<Digests>,
-    pub(crate) read_index: ReadIndex,
+    pub(crate) read_index: Arc<dyn FollowerReads>,
     pub(crate) receiver: Arc<snapshot::Receiver>,
     pub(crate) peer_handler: Arc<OnceLock<Arc<dyn PeerHandler>>>,
+}
+
+/// Raises a suspicion when it ends, in whichever way.
+struct AppendStream(Arc<Contacts>);
+
+impl Drop for AppendStream {
+    fn drop(&mut self) {
+        self.0.suspicion.raised.notify_one();
+    }
 }
 
 fn malformed(error: messages::Malformed) -> PeerError {
@@ -279,10 +293,9 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         &self,
         requests: Stream<peer::AppendEntriesRequest>,
     ) -> Result<Stream<Result<peer::AppendEntriesResponse, PeerError>>, PeerError> {
-        let contacts = Arc::clone(&self.contacts);
         // A malformed request ends the stream: what follows it cannot be trusted either.
-        let requests = requests.scan((), move |(), message| {
-            let request = Self::read_request(&contacts, message);
+        let requests = requests.scan(AppendStream(Arc::clone(&self.contacts)), |stream, message| {
+            let request = Self::read_request(&stream.0, message);
             std::future::ready(
                 request.inspect_err(|error| tracing::warn!(%error, "closed an append stream")).ok(),
             )
@@ -325,7 +338,21 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
 
     async fn pre_vote(&self, request: peer::VoteRequest) -> Result<peer::VoteResponse, PeerError> {
         let request = self.read_vote_request(request)?;
-        let answer = self.raft.pre_vote(request).await.map_err(|error| stopped(&error))?;
+        let (candidate, last_log_id) = (request.vote.leader_id().voted_for, request.last_log_id);
+        let mut answer = self.raft.pre_vote(request).await.map_err(|error| stopped(&error))?;
+        let lease = Duration::from_millis(self.raft.config().election_timeout_max);
+        let is_leased = self.contacts.since_leader_contact().is_some_and(|silence| silence < lease);
+        if is_leased {
+            // This member may have had no append stream that could break.
+            self.contacts.suspicion.raised.notify_one();
+            answer.vote_granted &= match *self.contacts.suspicion.stance.lock() {
+                Stance::Neutral => true,
+                Stance::Campaigning(_) => {
+                    last_log_id > answer.last_log_id || candidate < *self.raft.node_id()
+                }
+                Stance::Reassured(vote) => vote != answer.vote,
+            };
+        }
         Ok(messages::vote_answer::<RT>(answer, self.environment.clock.wall_ms()))
     }
 
@@ -365,10 +392,17 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         Ok(peer::InstallSnapshotResponse { vote: Some(convert::vote_to_record(&answer.vote)) })
     }
 
-    async fn read_index(&self, _: peer::ReadIndexRequest) -> Result<peer::ReadIndexResponse, PeerError> {
+    async fn read_index(
+        &self,
+        request: peer::ReadIndexRequest,
+    ) -> Result<peer::ReadIndexResponse, PeerError> {
         self.contacts.follower_reads.send_replace(());
-        let log_id =
-            self.read_index.local().await.map_err(|error| PeerError::Unavailable(error.to_string()))?;
+        let vote = request.vote.as_ref().map(convert::vote_from_record);
+        let log_id = self
+            .read_index
+            .for_follower(request.node_id, vote)
+            .await
+            .map_err(|error| PeerError::Unavailable(error.to_string()))?;
         Ok(peer::ReadIndexResponse { log_id: Some(convert::log_id_to_record(&log_id)) })
     }
 

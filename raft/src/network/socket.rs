@@ -50,6 +50,11 @@ pub(super) async fn connect(target: &Uri) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
+pub(super) async fn is_refused(address: String) -> bool {
+    let dialled = tokio::time::timeout(UNACKNOWLEDGED_MAX, TcpStream::connect(address)).await;
+    matches!(dialled, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+}
+
 /// The connections of members to `listener`.
 pub fn incoming(listener: TcpListener) -> impl futures::Stream<Item = io::Result<TcpStream>> {
     TcpListenerStream::new(listener).map(|accepted| accepted.inspect(prepare))

@@ -290,27 +290,28 @@ impl Certificates {
                 };
                 let caller = stream.borrow().peer_addr().ok();
                 let admitted = tokio::time::timeout(HANDSHAKE_TIMEOUT, certificates.admit(stream)).await;
-                let admitted =
-                    admitted.unwrap_or_else(|_| Err("it presented no certificate in time".to_owned()));
+                let admitted = admitted
+                    .unwrap_or_else(|_| Some(Err("it presented no certificate in time".to_owned())))?;
                 admitted.map_err(|why| refusals.report(caller, "to the peer listener", &why)).ok().map(Ok)
             }
         });
         checked.buffer_unordered(HANDSHAKES_MAX).filter_map(std::future::ready)
     }
 
-    /// The connection of a caller with a certificate; otherwise why it is refused.
-    async fn admit<S>(&self, mut stream: S) -> Result<TlsStream<S>, String>
+    /// The connection of a caller with a certificate; otherwise why it is refused. Nothing if it has only probed the port.
+    async fn admit<S>(&self, mut stream: S) -> Option<Result<TlsStream<S>, String>>
     where
         S: AsyncRead + AsyncWrite + Borrow<TcpStream> + Unpin,
     {
         let mut first = [0];
         let socket: &TcpStream = stream.borrow();
-        if socket.peek(&mut first).await.is_ok_and(|read| read > 0) && first != [TLS_HANDSHAKE] {
+        socket.peek(&mut first).await.ok().filter(|read| *read > 0)?;
+        if first != [TLS_HANDSHAKE] {
             refuse_in_clear(&mut stream, "this cluster requires peer certificates: set peer_tls").await;
-            return Err("it does not encrypt; see peer_tls in its configuration".to_owned());
+            return Some(Err("it does not encrypt; see peer_tls in its configuration".to_owned()));
         }
         let acceptor = TlsAcceptor::from(Arc::clone(&self.loaded.load().server));
-        acceptor.accept(stream).await.map_err(|error| format!("{error}{}", advice(&error)))
+        Some(acceptor.accept(stream).await.map_err(|error| format!("{error}{}", advice(&error))))
     }
 }
 

@@ -11,6 +11,7 @@ mod groups;
 pub mod grpc;
 mod imports;
 mod indexes;
+pub(crate) mod intake;
 pub mod json;
 mod leases;
 mod page;
@@ -88,6 +89,8 @@ pub struct Api {
     joining: tokio::sync::Mutex<()>,
     stats: ApiStats,
     diagnostics: OnceLock<Diagnostics>,
+    /// Set if clients may be served on the Raft thread.
+    pub(crate) intake: OnceLock<intake::Intake>,
 }
 
 /// What an [`Api`] is made of.
@@ -211,6 +214,7 @@ impl Api {
             joining: tokio::sync::Mutex::default(),
             stats: ApiStats::default(),
             diagnostics: OnceLock::new(),
+            intake: OnceLock::new(),
         }
     }
 

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use tidemark_proto::{ApiError, TraceContext, v1};
+use tidemark_proto::{ApiError, TraceContext, record, v1};
 use tidemark_state_machine::{
     AppendOutcome, Boundary, BoundaryState, Fingerprint,
     access::AUDIT_BOUNDARY,
     catalog::ADMIN_BOUNDARY,
-    command::{AppendRequest, FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_TRACES},
+    command::{AppendRequest, FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_FAILOVER, FEATURE_LEVEL_TRACES},
+    context::Basis,
 };
 use tidemark_storage::Position;
 use tokio::time::Instant;
@@ -40,6 +41,8 @@ struct Save {
     conditional: Vec<usize>,
     first: Option<Box<FirstIdempotency>>,
     fingerprint: Option<Box<Fingerprint>>,
+    /// With the client's token in place of the edition.
+    basis: Option<Box<record::Basis>>,
 }
 
 /// Of its conditions and of each `fire_if`.
@@ -84,10 +87,11 @@ impl Api {
         // A save that the replicas cannot decode would stop them all. So it is decoded here, except for its context, whose
         // round trip has a property test.
         request.context.clear();
+        let basis = request.basis.take().map(Box::new);
         let request = AppendRequest::from_record(request)
             .map(|request| Arc::new(AppendRequest { context, ..request }))
             .map_err(|error| ApiError::invalid("events", error.to_string()))?;
-        Ok((boundary, Save { request, observation_indexes, conditional, first, fingerprint }))
+        Ok((boundary, Save { request, observation_indexes, conditional, first, fingerprint, basis }))
     }
 
     pub(super) async fn save_checked(
@@ -130,6 +134,14 @@ impl Api {
         }
         if !conditional.is_empty() {
             Box::pin(self.check_later_conditions(name, &save.request, deadline)).await?;
+        }
+        if let Some(mut basis) = save.basis.take() {
+            if self.reads.token_mask().is_none() {
+                Box::pin(self.router.await_level(FEATURE_LEVEL_FAILOVER, deadline)).await?;
+            }
+            basis.edition ^= self.reads.token_mask().ok_or(ApiError::Recovering)?;
+            let context = &mut Arc::make_mut(&mut save.request).context;
+            *context = context.take().map(|context| context.with_basis(Some(Basis::from_record(*basis))));
         }
         // A trace is no reason to refuse an event.
         if let Some(context) = trace.context()

@@ -37,7 +37,7 @@ use crate::{
     backup_views::Backups,
     catalog::{Catalog, change},
     convert::errors,
-    lease_holder::LeaseHolder,
+    lease_holder::{ARCHIVE_LEASE, LeaseHolder},
     reads::StateReader,
     scrub::{Scrubber, describe_others},
     write_path::{Router, UnstampedCommand, WriteRequest},
@@ -84,7 +84,7 @@ impl Archiver {
         if self.own.archive.set(archive.on(&self.environment)).is_err() {
             return;
         }
-        let (this, name) = (Arc::clone(self), LeaseName::duty("archive"));
+        let (this, name) = (Arc::clone(self), LeaseName::duty(ARCHIVE_LEASE));
         self.environment.executor.spawn(Box::pin(async move {
             let able = || Arc::clone(&this).wait_for_turn(leases.clone(), name.clone()).boxed();
             let duty = |lease| duty::run(Arc::clone(&this), lease).boxed();

@@ -19,7 +19,7 @@ use tokio::{sync::Semaphore, time::Instant};
 
 use super::{Catalog, catalog_request, change};
 use crate::{
-    lease_holder::{HeldLease, LeaseHolder},
+    lease_holder::{HeldLease, LeaseHolder, PROVISIONING_LEASE},
     write_path::{Router, UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
@@ -45,12 +45,9 @@ pub(super) struct Parts {
     pub(super) catalog: Arc<Catalog>,
 }
 
-/// The name of the duty's lease.
-pub(super) const LEASE: &str = "boundary-provisioning";
-
 pub(super) fn start(parts: &Parts) {
     let own = parts.clone();
-    parts.leases.run_duty(LeaseName::duty(LEASE), move |held| {
+    parts.leases.run_duty(LeaseName::duty(PROVISIONING_LEASE), move |held| {
         let duty = Duty { parts: own.clone(), held, erasing: Semaphore::new(1) };
         Box::pin(async move { duty.run().await })
     });

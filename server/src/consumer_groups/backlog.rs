@@ -44,6 +44,7 @@ pub(crate) fn describe(
         after: Some(Position::START),
         wanted: Vec::new(),
         with_retries: false,
+        with_losses: false,
     };
     // The first open event says how long the group has waited.
     let found = loop {

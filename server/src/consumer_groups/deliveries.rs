@@ -5,6 +5,7 @@
 //! follow the cursor up to the first event that is open or skipped.
 
 mod advances;
+mod doubted;
 mod skipped;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,15 +58,25 @@ struct Open {
     missed_by: Option<ConsumerId>,
     /// When to look whether it has expired.
     check_at_ms: Option<u64>,
+    /// A consumer of an earlier leader may have it.
+    is_doubted: bool,
 }
 
 impl Open {
     fn new(key: Option<Key>) -> Self {
-        Self { attempts: 0, has_row: false, key, state: State::Ready, missed_by: None, check_at_ms: None }
+        Self {
+            attempts: 0,
+            has_row: false,
+            key,
+            state: State::Ready,
+            missed_by: None,
+            check_at_ms: None,
+            is_doubted: false,
+        }
     }
 
     fn is_busy(&self) -> bool {
-        matches!(self.state, State::Held { .. } | State::Settling { .. })
+        self.is_doubted || matches!(self.state, State::Held { .. } | State::Settling { .. })
     }
 
     /// It was not delivered yet, so it is not in flight.
@@ -120,6 +131,8 @@ pub(super) struct DeliveryTracker {
     waiting: BTreeSet<(u64, Position)>,
     held: BTreeSet<(u64, Position)>,
     consumers: BTreeMap<ConsumerId, BTreeSet<Position>>,
+    /// Consumers that have lost their streams, and may still be working.
+    absent: BTreeSet<ConsumerId>,
     lines: BTreeMap<Key, KeyQueue>,
     skipped: Skipped,
     /// Events that may expire, unless they are busy.
@@ -146,6 +159,7 @@ impl DeliveryTracker {
             waiting: BTreeSet::new(),
             held: BTreeSet::new(),
             consumers: BTreeMap::new(),
+            absent: BTreeSet::new(),
             lines: BTreeMap::new(),
             skipped: Skipped::default(),
             checks: BTreeSet::new(),
@@ -312,10 +326,6 @@ impl DeliveryTracker {
     pub(super) fn next_ms(&self) -> Option<u64> {
         let first = |times: &BTreeSet<(u64, Position)>| times.first().map(|(at_ms, _)| *at_ms);
         [first(&self.waiting), first(&self.held)].into_iter().flatten().min()
-    }
-
-    fn has_room(&self) -> bool {
-        self.open.len() - self.new < self.definition.max_in_flight as usize
     }
 
     /// The next events that can be delivered now, those first that were delivered before.
@@ -499,7 +509,7 @@ impl DeliveryTracker {
                 line.busy += usize::from(open.is_busy());
                 self.offer_first(key);
             }
-            None if open.state == State::Ready => self.offer(position, open.has_row),
+            None if open.state == State::Ready && !open.is_doubted => self.offer(position, open.has_row),
             None => {}
         }
     }

@@ -5,6 +5,7 @@
 //! stops by itself then, and nothing is sent under a barrier that began after the event's settlement was confirmed.
 
 mod fetching;
+mod holding;
 mod late;
 mod messages;
 mod settling;
@@ -21,11 +22,12 @@ use futures::future::BoxFuture;
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{Handle, Leadership, environment::Environment, wake_ups::Listener};
 use tidemark_state_machine::{
-    Group, GroupLife, consumer_group::Retry, consumer_group::definition::Ordering, read::PreparedQuery,
+    Group, GroupLife, command::GroupSettlements, consumer_group::Retry, consumer_group::definition::Ordering,
+    read::PreparedQuery, seeded,
 };
 use tidemark_storage::{EventId, Position};
 use tokio::{
-    sync::{mpsc, watch},
+    sync::{mpsc, oneshot, watch},
     time::Instant,
 };
 
@@ -38,9 +40,12 @@ use self::{
 use super::{
     TaskEnd,
     deliveries::{ConsumerId, DeliveryTracker},
+    doubts::Doubt,
     fetch::Order,
     fetch::living,
+    handover::{Holding, SETTLES_WITHIN},
     holds_for,
+    idle_floors::IdleFloors,
     settler::Settler,
     stats::GroupStats,
 };
@@ -49,7 +54,7 @@ use crate::{
     write_path::{LeaderClock, WritePath},
 };
 
-pub(super) use self::fetching::SENDS_FOR;
+pub(super) use self::fetching::{BARRIER_TIMEOUT, SENDS_FOR};
 pub(super) use self::messages::{
     ClaimedDeliveries, Conduct, Consumer, ConsumerVerdict, GroupActivity, Message,
 };
@@ -57,7 +62,7 @@ pub(super) use self::messages::{
 /// The pause after a failed fetch, and while all consumers with credit are still reading.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A group fetches at this interval even without a wake-up, which bounds the cost of a lost one.
+/// A group fetches at this interval even without a wake-up, which bounds the cost of a lost one, and the lag of an idle floor.
 const WATCHDOG: Duration = Duration::from_secs(10);
 
 /// What all groups of a node share.
@@ -67,6 +72,9 @@ pub(super) struct Shared {
     pub(super) environment: Environment,
     pub(super) write_path: WritePath,
     pub(super) settler: Settler,
+    pub(super) idle_floors: IdleFloors,
+    /// The term in which ordered groups may deliver.
+    pub(super) delivers_in: watch::Sender<Option<u64>>,
     pub(super) stats: Arc<GroupStats>,
 }
 
@@ -86,8 +94,12 @@ pub(super) struct Dispatcher {
     tracker: DeliveryTracker,
     consumers: BTreeMap<ConsumerId, Consumer>,
     last_served: ConsumerId,
-    /// Nothing is sent before this time: consumers of an earlier leader may still be processing events.
-    quiet_until_ms: u64,
+    delivers_in: watch::Receiver<Option<u64>>,
+    doubt: Option<Doubt>,
+    /// The events that the tracker holds back for it.
+    doubted: Vec<Position>,
+    /// Who waits for the last settlements, and until when.
+    handover: Option<(oneshot::Sender<Holding>, Instant)>,
     /// Events that wait by the state, and whose place in the order is not known yet.
     unordered: BTreeMap<Position, Retry>,
     /// When all events that wait are to be read from the state again.
@@ -103,7 +115,11 @@ pub(super) struct Dispatcher {
     sends_until: Option<Instant>,
     fetch: Option<BoxFuture<'static, Fetched>>,
     fetch_not_before: Instant,
-    fetched_at: Instant,
+    watchdog_at: Instant,
+    /// The last search did not reach the end.
+    is_behind: bool,
+    /// The floor is to move even if the group is idle.
+    is_floor_due: bool,
     queue: VecDeque<Queued>,
     pending: BTreeMap<u64, Pending>,
     next_request: u64,
@@ -127,8 +143,7 @@ pub(super) struct Start {
     pub(super) incarnation: EventId,
     pub(super) floor: Position,
     pub(super) clock: LeaderClock,
-    /// How long nothing is sent.
-    pub(super) quiet: Duration,
+    pub(super) doubt: Option<Doubt>,
     pub(super) inbox: mpsc::Receiver<Message>,
     /// Present once it has ended.
     pub(super) ended: Arc<OnceLock<TaskEnd>>,
@@ -136,7 +151,7 @@ pub(super) struct Start {
 
 impl Dispatcher {
     pub(super) fn new(shared: Shared, start: Start) -> Self {
-        let Start { term, group, incarnation, floor, clock, quiet, inbox, ended } = start;
+        let Start { term, group, incarnation, floor, clock, doubt, inbox, ended } = start;
         let now = Instant::now();
         Self {
             term,
@@ -152,7 +167,10 @@ impl Dispatcher {
             tracker: DeliveryTracker::new(group.definition.clone(), floor),
             consumers: BTreeMap::new(),
             last_served: 0,
-            quiet_until_ms: clock.now_ms() + u64::try_from(quiet.as_millis()).unwrap_or(u64::MAX / 4),
+            delivers_in: shared.delivers_in.subscribe(),
+            doubt,
+            doubted: Vec::new(),
+            handover: None,
             unordered: BTreeMap::new(),
             read_retries_at: Some(now),
             must_count: false,
@@ -162,7 +180,9 @@ impl Dispatcher {
             sends_until: None,
             fetch: None,
             fetch_not_before: now,
-            fetched_at: now,
+            watchdog_at: now,
+            is_behind: true,
+            is_floor_due: false,
             queue: VecDeque::new(),
             pending: BTreeMap::new(),
             next_request: 0,
@@ -185,20 +205,17 @@ impl Dispatcher {
     /// Serves the group until the leadership or the group is over.
     pub(super) async fn run(mut self) {
         let mut why = self.serve().await;
-        let mut consumed_for = holds_for(&self.group.definition);
         if matches!(why, ApiError::NotFound { .. }) && self.is_revised().await {
             // Clients of all releases connect again after this error, and then get the new revision.
             why = ApiError::NotLeader { leader: None };
-            if self.tracker.held() == 0 {
-                consumed_for = self.clock.until(self.quiet_until_ms);
-            }
         }
         if matches!(why, ApiError::NotFound { .. }) {
             for (_, pending) in std::mem::take(&mut self.pending) {
                 let _ = pending.reply.send(vec![v1::SettleResult::GroupGone; pending.results.len()]);
             }
         }
-        let consumed_until = Instant::now() + consumed_for;
+        let held_until = Instant::now() + self.held_for();
+        let consumed_until = self.doubt.as_ref().map_or(held_until, |doubt| doubt.until.max(held_until));
         // Only this task says so, and consumers look when their channels are closed, which is next.
         let _ = self.ended.set(TaskEnd { why, consumed_until });
     }
@@ -218,11 +235,23 @@ impl Dispatcher {
     }
 
     async fn serve(&mut self) -> ApiError {
+        if self.order.is_some() {
+            // An earlier task's settlement with an unknown outcome must take effect before this one reads. Otherwise a consumer could
+            // hold an event that the next leader finds settled.
+            let nothing = GroupSettlements { group: self.group.life.clone(), settlements: Vec::new() };
+            if self.shared.settler.settle(self.term, self.incarnation, nothing).await.is_none() {
+                return ApiError::NotLeader { leader: None };
+            }
+        }
         loop {
-            if *self.leadership.borrow_and_update() != (Leadership::Ready { term: self.term }) {
+            if *self.leadership.borrow_and_update() != (Leadership::Ready { term: self.term })
+                && !seeded!(DeliversLaterTerms)
+            {
                 return ApiError::NotLeader { leader: None };
             }
             self.pass_time();
+            self.end_doubt();
+            self.wind_down();
             self.start_settling();
             self.start_checking();
             self.start_advancing();
@@ -253,7 +282,8 @@ impl Dispatcher {
                         return why;
                     }
                 }
-                () = self.listener.woken() => self.must_search = true,
+                () = self.listener.pending(), if !self.must_search => self.must_search = true,
+                _ = self.delivers_in.changed() => {}
                 changed = self.leadership.changed() => if changed.is_err() {
                     return ApiError::Stopping;
                 },
@@ -296,8 +326,21 @@ impl Dispatcher {
                 self.heard(id, &claims.said);
                 self.claim(id, claims);
             }
-            Message::Search => self.catches_up = true,
-            Message::Leave(id) => {
+            Message::Search => (self.catches_up, self.must_search) = (true, true),
+            Message::HandOver(reply) => self.handover = Some((reply, Instant::now() + SETTLES_WITHIN)),
+            Message::Recall(id) => {
+                self.consumers
+                    .entry(id)
+                    .and_modify(|consumer| consumer.leaves_at = Some(Instant::now() + SETTLES_WITHIN));
+            }
+            // A consumer that has lost its node, or was sent away, still runs its handlers.
+            Message::Leave { id, is_cut_off }
+                if self.order.is_some() && (is_cut_off || !self.consumers.contains_key(&id)) =>
+            {
+                self.consumers.remove(&id);
+                self.tracker.note_absent(id);
+            }
+            Message::Leave { id, .. } => {
                 if self.consumers.remove(&id).is_some_and(|consumer| consumer.conduct == Conduct::Leaving) {
                     self.tracker.release_all(id);
                     self.end_released_spans();
@@ -343,7 +386,6 @@ impl Dispatcher {
         let at = |moment_ms| now + self.clock.until(moment_ms);
         let is_stuck = self.consumers.values().any(|consumer| consumer.credit > 0 && !consumer.can_take());
         let now_ms = self.clock.now_ms();
-        let is_quiet = now_ms < self.quiet_until_ms;
         // An event may wait for a consumer that asks for nothing more.
         let active = self.consumers.values().map(|consumer| consumer.active_until_ms);
         let check = self.tracker.checks().next().filter(|_| self.fetch.is_none());
@@ -353,13 +395,16 @@ impl Dispatcher {
             check.map(|(at_ms, _)| {
                 at(at_ms.min(now_ms + WATCHDOG.as_secs() * 1_000)).max(self.fetch_not_before)
             }),
-            is_quiet.then(|| at(self.quiet_until_ms)),
+            self.doubt.as_ref().map(|doubt| doubt.until),
+            self.handover.as_ref().map(|(_, until)| *until),
+            self.consumers.values().filter_map(|consumer| consumer.leaves_at).min(),
             is_stuck.then(|| now + PAUSE),
             (self.may_advance && self.advance.is_none()).then_some(self.advance_not_before),
             (self.fetch.is_none() && self.fetch_not_before > now).then_some(self.fetch_not_before),
             self.read_retries_at.filter(|_| self.fetch.is_none()).map(|at| at.max(self.fetch_not_before)),
         ];
-        let watchdog = if self.fetch.is_some() { now + WATCHDOG } else { self.fetched_at + WATCHDOG };
+        let watchdog =
+            if self.fetch.is_some() { now + WATCHDOG } else { self.watchdog_at.max(self.fetch_not_before) };
         wakes.into_iter().flatten().fold(watchdog, Instant::min)
     }
 }

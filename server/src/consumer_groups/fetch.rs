@@ -11,7 +11,7 @@ use tidemark_raft::environment::Clock;
 use tidemark_state_machine::{
     Boundary, BoundaryState, Event, Fault, Group, GroupLife, GroupProgress,
     consumer_group::{self, Retry},
-    read::{self, Budget, PageRequest, PreparedQuery},
+    read::{self, AwaitedValues, Budget, PageRequest, PreparedQuery},
 };
 use tidemark_storage::{Direction, EventId, Position, Read};
 
@@ -48,6 +48,8 @@ pub(super) struct FetchRequest {
     pub(super) wanted: Vec<Position>,
     /// All events that wait by the state are asked for.
     pub(super) with_retries: bool,
+    /// It is asked whether the group has lost sight of an unsettled event.
+    pub(super) with_losses: bool,
 }
 
 /// An event that can be sent, and what its value orders it by.
@@ -71,6 +73,9 @@ pub(super) struct FetchResult {
     /// Whether there may be more.
     pub(super) more: bool,
     pub(super) retries: Option<Vec<Retry>>,
+    pub(super) may_have_lost: bool,
+    /// What to wait for after a search that reached the end, if not for every event.
+    pub(super) awaited: Option<AwaitedValues>,
 }
 
 /// Looks at `source`; nothing if this incarnation of the group is over.
@@ -79,7 +84,7 @@ pub(super) fn fetch(
     request: &FetchRequest,
     clock: &Arc<dyn Clock>,
 ) -> Result<Option<FetchResult>, Fault> {
-    let Some((boundary, _, progress)) = living(source, &request.life, request.incarnation)? else {
+    let Some((boundary, group, progress)) = living(source, &request.life, request.incarnation)? else {
         return Ok(None);
     };
     request.ordered_by.iter().try_for_each(|order| order.follow_renames(source, &boundary))?;
@@ -94,6 +99,9 @@ pub(super) fn fetch(
         passed: Vec::new(),
         more: false,
         retries: None,
+        may_have_lost: request.with_losses
+            && consumer_group::may_have_lost(source, &boundary, group, &progress)?,
+        awaited: None,
     };
     if request.with_retries {
         found.retries = Some(consumer_group::retries(source, &request.life)?);
@@ -110,6 +118,9 @@ pub(super) fn fetch(
     if after.is_some() && bytes < BYTES_MAX {
         let mut budget = ScanBudget::new(Arc::clone(clock), KEYS_MAX, SCAN_MS_MAX);
         search(source, &boundary, request, BYTES_MAX - bytes, &mut budget, &mut found)?;
+        if let Some(asked) = request.asked.as_ref().filter(|_| !found.more) {
+            found.awaited = AwaitedValues::of(source, &boundary, asked.query())?;
+        }
     } else {
         found.more = after.is_some();
     }

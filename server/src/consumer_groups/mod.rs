@@ -8,9 +8,13 @@ mod cleaner;
 mod deliveries;
 mod delivery_tags;
 mod dispatcher;
+mod doubts;
 mod fetch;
+mod handover;
+mod idle_floors;
 mod session;
 mod settler;
+mod stalls;
 mod stats;
 mod turns;
 
@@ -39,14 +43,18 @@ use tokio::{
 };
 
 use self::{
-    dispatcher::{Dispatcher, GroupActivity, Message, SENDS_FOR, Shared, Start},
+    dispatcher::{Dispatcher, GroupActivity, Message, Shared, Start},
+    doubts::{Doubt, LeadershipStart},
+    idle_floors::IdleFloors,
     settler::Settler,
+    stalls::Stalls,
 };
-use crate::write_path::{ActiveLeadership, LeaderClock, WritePath};
+use crate::write_path::WritePath;
 
 pub(crate) use backlog::{describe, upper_bound};
 pub(crate) use deliveries::just_after;
 pub(crate) use fetch::event_at;
+pub(crate) use handover::SETTLES_WITHIN;
 pub(crate) use session::{ConsumeStream, HEARTBEAT, Opening, Requests};
 pub(crate) use stats::GroupStats;
 
@@ -55,17 +63,6 @@ const INBOX: usize = 1_024;
 
 /// A group that does not report its activity within this time is described without it.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The beginning of a leadership.
-#[derive(Clone)]
-struct LeadershipStart {
-    term: u64,
-    at: Instant,
-    /// All groups go by the clock that stamps the entries of this leadership.
-    clock: LeaderClock,
-    /// Groups with a larger epoch were created since.
-    last_event_id: u64,
-}
 
 /// The end of a group's task.
 struct TaskEnd {
@@ -78,6 +75,8 @@ struct TaskEnd {
 #[derive(Clone)]
 struct GroupTask {
     term: u64,
+    revision: u64,
+    holds_for: Duration,
     inbox: mpsc::Sender<Message>,
     /// Present once it has ended.
     ended: Arc<OnceLock<TaskEnd>>,
@@ -114,9 +113,12 @@ impl GroupKey {
 #[derive(Clone)]
 pub(crate) struct Groups {
     shared: Shared,
-    began: watch::Receiver<Option<LeadershipStart>>,
+    began: watch::Receiver<Option<Arc<LeadershipStart>>>,
     running: Arc<Mutex<BTreeMap<GroupKey, GroupTask>>>,
     last_consumer: Arc<AtomicU64>,
+    /// Has a receiver for each consumer that this node forwards to the leader.
+    pub(crate) forwarded: watch::Sender<()>,
+    pub(crate) stalls: Stalls,
 }
 
 impl Groups {
@@ -129,9 +131,26 @@ impl Groups {
     ) -> Self {
         let settler = Settler::start(raft.clone(), write_path.clone(), background);
         let (began, receiver) = watch::channel(None);
-        background.spawn(Box::pin(follow(raft.clone(), write_path.leading(), began)));
-        let shared = Shared { raft, environment, write_path, settler, stats: Arc::default() };
-        let groups = Self { shared, began: receiver, running: Arc::default(), last_consumer: Arc::default() };
+        let idle_floors = IdleFloors::start(raft.clone(), write_path.clone(), background);
+        let delivers_in = watch::Sender::new(None);
+        let shared = Shared {
+            raft,
+            environment,
+            write_path,
+            settler,
+            idle_floors,
+            delivers_in,
+            stats: Arc::default(),
+        };
+        let groups = Self {
+            shared,
+            began: receiver,
+            running: Arc::default(),
+            last_consumer: Arc::default(),
+            forwarded: watch::Sender::new(()),
+            stalls: Stalls::start(background),
+        };
+        handover::start(groups.clone(), began, background);
         cleaner::start(groups.clone(), background);
         groups
     }
@@ -157,15 +176,23 @@ impl Groups {
         let mut all = self.running.lock();
         all.retain(|_, running| running.term == term && running.consumed_for() != Some(Duration::ZERO));
         let key = GroupKey::of(&group.life, incarnation);
-        let mut quiet = quiet(group, incarnation, &began);
-        if let Some(running) = all.get(&key) {
-            match running.consumed_for() {
-                None => return Ok(running.clone()),
-                Some(left) => quiet = quiet.max(left),
-            }
-        }
+        let consumed_for = match all.get(&key).map(|running| (running, running.consumed_for())) {
+            Some((running, None)) => return Ok(running.clone()),
+            Some((_, Some(left))) => left,
+            None => Duration::ZERO,
+        };
+        let of_earlier_task = Doubt::total(Instant::now() + consumed_for);
+        let doubt = Doubt::join(
+            began.doubts(&*self.shared.raft.database(), group, incarnation).chain([of_earlier_task]),
+        );
         let (inbox, messages) = mpsc::channel(INBOX);
-        let running = GroupTask { term, inbox, ended: Arc::default() };
+        let running = GroupTask {
+            term,
+            revision: group.life.revision,
+            holds_for: holds_for(&group.definition),
+            inbox,
+            ended: Arc::default(),
+        };
         let dispatcher = Dispatcher::new(
             self.shared.clone(),
             Start {
@@ -173,8 +200,8 @@ impl Groups {
                 group: group.clone(),
                 incarnation,
                 floor,
-                quiet,
-                clock: began.clock,
+                doubt,
+                clock: began.clock.clone(),
                 inbox: messages,
                 ended: Arc::clone(&running.ended),
             },
@@ -223,42 +250,6 @@ fn holds_for(definition: &GroupDefinition) -> Duration {
     match definition.ordering {
         Ordering::Unordered => Duration::ZERO,
         Ordering::ByKey(_) => Duration::from_millis(definition.ack_timeout_ms),
-    }
-}
-
-/// How long a new leader sends nothing to a group. The earlier leader may have sent for a moment longer, and its
-/// consumers may still be processing those events.
-fn quiet(group: &Group, incarnation: EventId, began: &LeadershipStart) -> Duration {
-    let is_new = group.life.epoch.max(incarnation).get() > began.last_event_id;
-    let holds_for = holds_for(&group.definition);
-    if is_new || holds_for.is_zero() {
-        return Duration::ZERO;
-    }
-    (holds_for + SENDS_FOR).saturating_sub(began.at.elapsed())
-}
-
-/// Notes when each leadership of this node begins.
-async fn follow(
-    raft: Handle,
-    mut leading: watch::Receiver<Option<ActiveLeadership>>,
-    began: watch::Sender<Option<LeadershipStart>>,
-) {
-    loop {
-        let current = leading.borrow_and_update().clone();
-        if let Some(ActiveLeadership { term, clock, .. }) = current {
-            began.send_if_modified(|began| {
-                let is_new = began.as_ref().is_none_or(|began| began.term != term);
-                if is_new {
-                    let progress = *raft.progress().borrow();
-                    let last_event_id = progress.last_event_id;
-                    *began = Some(LeadershipStart { term, at: Instant::now(), clock, last_event_id });
-                }
-                is_new
-            });
-        }
-        if leading.changed().await.is_err() {
-            return;
-        }
     }
 }
 

@@ -1,7 +1,10 @@
 //! Serves one consumer: passes its messages to the group's dispatcher, and sends it events and answers.
 
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -11,8 +14,8 @@ use futures::{
     stream::{BoxStream, FuturesUnordered},
 };
 use tidemark_proto::{ApiError, v1};
-use tidemark_raft::environment::Executor;
-use tidemark_state_machine::{Group, consumer_group::REASON_BYTES_MAX};
+use tidemark_raft::{Handle, environment::Executor};
+use tidemark_state_machine::{Group, consumer_group::REASON_BYTES_MAX, seeded};
 use tidemark_storage::{EventId, Position};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -23,11 +26,13 @@ use super::{
     Groups, TaskEnd,
     deliveries::ConsumerId,
     delivery_tags::DeliveryTags,
-    dispatcher::{ClaimedDeliveries, Conduct, Consumer, ConsumerVerdict, Message},
+    dispatcher::{BARRIER_TIMEOUT, ClaimedDeliveries, Conduct, Consumer, ConsumerVerdict, Message},
+    doubts::is_of_term,
+    stalls::Stalls,
     stats::GroupStats,
 };
 
-/// What a consumer sends. An error, and the end, mean that it is gone.
+/// What a consumer sends. An error, and the end, mean that it is gone. Only [`ApiError::Stopping`] gives it time to settle.
 pub(crate) type Requests = BoxStream<'static, Result<v1::ConsumeRequest, ApiError>>;
 
 /// What a consumer gets. An error is the last item.
@@ -54,6 +59,8 @@ pub(crate) struct Opening {
     pub(crate) difference: String,
     pub(crate) node_id: u64,
     pub(crate) credit: u32,
+    /// Whether an end of the stream now would be the cluster's doing, and not the consumer's.
+    pub(crate) is_cut_off: Arc<AtomicBool>,
 }
 
 /// Lets its group know when the consumer is gone.
@@ -62,15 +69,19 @@ struct Membership {
     inbox: mpsc::Sender<Message>,
     executor: Arc<dyn Executor>,
     stats: Arc<GroupStats>,
+    stalls: Stalls,
+    is_cut_off: Arc<AtomicBool>,
 }
 
 impl Drop for Membership {
     fn drop(&mut self) {
         self.stats.left();
         let (inbox, id) = (self.inbox.clone(), self.id);
+        let is_cut_off =
+            (self.is_cut_off.load(Relaxed) || self.stalls.is_recent()) && !seeded!(CutOffCountsAsLeft);
         self.executor.spawn(Box::pin(async move {
             // The group may be served no more, and has forgotten all its consumers then.
-            let _ = inbox.send(Message::Leave(id)).await;
+            let _ = inbox.send(Message::Leave { id, is_cut_off }).await;
         }));
     }
 }
@@ -89,6 +100,8 @@ pub(crate) struct Session {
     /// Why it ends once its last answers are sent.
     ending: Option<ApiError>,
     sent_at: Instant,
+    /// In an ordered group, the term in which an extension must be confirmed: a successor would not wait for a later one.
+    extends_in: Option<(Handle, u64)>,
 }
 
 type Item = v1::consume_response::Item;
@@ -109,6 +122,7 @@ impl Groups {
             deliveries: sender,
             conduct: Conduct::Answers,
             active_until_ms: 0,
+            leaves_at: None,
         };
         let id = self.next_consumer();
         let inbox = running.inbox;
@@ -117,7 +131,14 @@ impl Groups {
         let (executor, stats) = (Arc::clone(&environment.executor), Arc::clone(&self.shared.stats));
         stats.joined();
         Ok(Session {
-            membership: Some(Membership { id, inbox: inbox.clone(), executor, stats }),
+            membership: Some(Membership {
+                id,
+                inbox: inbox.clone(),
+                executor,
+                stats,
+                stalls: self.stalls.clone(),
+                is_cut_off: opening.is_cut_off,
+            }),
             inbox,
             id,
             tags,
@@ -127,6 +148,7 @@ impl Groups {
             ended: running.ended,
             ending: None,
             sent_at: Instant::now(),
+            extends_in: (!running.holds_for.is_zero()).then(|| (self.shared.raft.clone(), running.term)),
         })
     }
 }
@@ -172,6 +194,7 @@ impl Session {
                 request = self.requests.next(), if is_on && self.answers.len() < REQUESTS_IN_FLIGHT => {
                     match request {
                         Some(Ok(request)) => self.take(request).await?,
+                        Some(Err(ApiError::Stopping)) => _ = self.inbox.send(Message::Recall(self.id)).await,
                         Some(Err(error)) => self.ending = Some(error),
                         None => self.membership = None,
                     }
@@ -218,6 +241,14 @@ impl Session {
         let claimed = known.iter().zip(&request.deliveries);
         let deliveries = claimed.filter_map(|(known, tag)| known.map(|position| (position, tag.attempt)));
         let (reply, answer) = oneshot::channel();
+        let extends = matches!(said, ConsumerVerdict::Extend) && !seeded!(ExtendsUnconfirmed);
+        let extends_in = self.extends_in.as_ref().filter(|_| extends).cloned();
+        let answer = async move {
+            let results: Vec<_> = answer.await.ok()?;
+            let Some((raft, term)) = extends_in else { return Some(results) };
+            raft.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.ok()?;
+            is_of_term(&*raft.database(), term).ok()?.then_some(results)
+        };
         let claims = ClaimedDeliveries { deliveries: deliveries.collect(), said, reply };
         // Without an answer their outcome is unknown.
         let _ = self.inbox.send(Message::Settle(self.id, claims)).await;

@@ -93,6 +93,7 @@ mod tests {
             deliveries: deliveries.clone(),
             conduct,
             active_until_ms,
+            leaves_at: None,
         });
         Turns {
             consumers: &(1..).zip(consumers).collect(),

@@ -43,6 +43,7 @@ impl LeaseHolder {
                 self.inner.raft.drain().wait_for(false).await;
                 continue;
             }
+            let mut changes = self.inner.raft.lease_changes();
             match self.acquire(name.clone()).await {
                 Ok(held) => {
                     pause = PAUSE_MIN;
@@ -60,7 +61,11 @@ impl LeaseHolder {
                     }
                     self.release(&held).await;
                 }
-                Err(AcquireError::Held { remaining_ms, .. }) => pause = Duration::from_millis(remaining_ms),
+                Err(AcquireError::Held { lease, remaining_ms }) => {
+                    let left = Duration::from_millis(remaining_ms).min(PAUSE_MAX).saturating_sub(PAUSE_MIN);
+                    let _ = tokio::time::timeout(left, self.changes_of(&name, &lease, &mut changes)).await;
+                    pause = PAUSE_MIN;
+                }
                 Err(error) => {
                     tracing::debug!(lease = %name, %error, "could not acquire a lease");
                     pause *= 2;

@@ -20,8 +20,14 @@ use tidemark_state_machine::{
 use tidemark_storage::EventId;
 use tokio::time::Instant;
 
-use super::grant::{self, HeldLease, belief};
-use crate::write_path::{Router, UnstampedCommand, WriteAnswer, WriteRequest};
+use super::{
+    grant::{self, HeldLease, belief},
+    revoker::Revoker,
+};
+use crate::{
+    leader_tasks::while_leading,
+    write_path::{Router, UnstampedCommand, WriteAnswer, WriteRequest},
+};
 
 /// Leases renewed by one command.
 const RENEWED_AT_ONCE: usize = 1_000;
@@ -92,6 +98,7 @@ impl LeaseHolder {
         });
         let renewing = Self { inner };
         executor.spawn(Box::pin(renewing.clone().renew_regularly()));
+        executor.spawn(Box::pin(while_leading(renewing.inner.raft.leadership(), Revoker(renewing.clone()))));
         renewing
     }
 
@@ -198,7 +205,7 @@ impl LeaseHolder {
         self.inner.environment.executor.spawn(Box::pin(async move { holder.release(&held).await }));
     }
 
-    async fn end_grant(&self, holder: Holder, lease: lease::Fence) {
+    pub(super) async fn end_grant(&self, holder: Holder, lease: lease::Fence) {
         let release =
             UnstampedCommand::ReleaseLease(ReleaseLease { time_ms: 0, holder, lease: lease.clone() });
         if let Err(error) = self.inner.router.submit(WriteRequest::Single(release), self.patience()).await {

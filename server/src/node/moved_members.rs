@@ -8,6 +8,7 @@ use std::{
     task::{Context, Poll},
 };
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemark_proto::peer::peer_server;
 use tidemark_raft::{
@@ -30,6 +31,11 @@ impl Transport for MovedMembers {
         let moved =
             self.moved_to(target.node_id).map(|address| PeerAddress { node_id: target.node_id, address });
         self.transport.connect(moved.as_ref().unwrap_or(target), lane)
+    }
+
+    fn is_refused(&self, target: &PeerAddress) -> BoxFuture<'static, bool> {
+        let address = self.moved_to(target.node_id).unwrap_or_else(|| target.address.clone());
+        self.transport.is_refused(&PeerAddress { node_id: target.node_id, address })
     }
 
     fn use_stores(&self, stores: Stores) {

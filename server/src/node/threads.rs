@@ -14,7 +14,10 @@ use tidemark_raft::environment::{EventLoop, Supervisor, TokioExecutor};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use super::StartError;
-use crate::config::Config;
+use crate::{
+    api::{Api, intake::Intake},
+    config::Config,
+};
 
 /// How long a node that stops waits for its own tasks.
 const LAST_TASKS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -76,7 +79,7 @@ struct Runtimes {
 }
 
 enum Consensus {
-    OneThread(Arc<EventLoop>),
+    OneThread(Arc<EventLoop>, Intake),
     Threads(Runtime),
 }
 
@@ -84,18 +87,19 @@ impl Consensus {
     fn start(threads: usize) -> io::Result<(Handle, Self)> {
         let mut builder =
             if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+        let intake = (threads == 1).then(|| Intake::prepare(&mut builder));
         let runtime =
             start_runtime(builder.worker_threads(threads).thread_name("tidemark-raft").enable_all())?;
         let handle = runtime.handle().clone();
-        if threads > 1 {
+        let Some(intake) = intake.map(|intake| intake(&handle)) else {
             return Ok((handle, Self::Threads(runtime)));
-        }
-        Ok((handle, Self::OneThread(EventLoop::start(runtime).ok_or_else(no_threads)?)))
+        };
+        Ok((handle, Self::OneThread(EventLoop::start(runtime).ok_or_else(no_threads)?, intake)))
     }
 
     fn shut_down(self, patience: Duration) {
         let runtime = match self {
-            Self::OneThread(event_loop) => event_loop.stop(LAST_TASKS_TIMEOUT),
+            Self::OneThread(event_loop, _) => event_loop.stop(LAST_TASKS_TIMEOUT),
             Self::Threads(runtime) => Some(runtime),
         };
         if let Some(runtime) = runtime {
@@ -139,8 +143,14 @@ impl ConsensusThreads {
 
     pub(super) fn event_loop(&self) -> Option<Arc<EventLoop>> {
         match &self.runtimes().consensus {
-            Consensus::OneThread(event_loop) => Some(Arc::clone(event_loop)),
+            Consensus::OneThread(event_loop, _) => Some(Arc::clone(event_loop)),
             Consensus::Threads(_) => None,
+        }
+    }
+
+    pub(super) fn regulate_intake(&self, api: &Api) {
+        if let Consensus::OneThread(_, intake) = &self.runtimes().consensus {
+            api.intake.get_or_init(|| intake.clone());
         }
     }
 

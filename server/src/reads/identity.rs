@@ -1,7 +1,7 @@
 //! Which cluster this node belongs to, as clients name it (ADR 029).
 
 use tidemark_proto::{ApiError, ClusterIdentity};
-use tidemark_state_machine::read;
+use tidemark_state_machine::{command::FEATURE_LEVEL_FAILOVER, read, seeded};
 use tokio::time::Instant;
 
 use super::StateReader;
@@ -15,6 +15,13 @@ impl StateReader {
         let nonce =
             self.nonce.get().copied().or_else(|| stored().map(|nonce| *self.nonce.get_or_init(|| nonce)));
         ClusterIdentity::new(self.raft.identity().cluster_id, nonce)
+    }
+
+    /// A view token is the boundary's edition XOR this, so it fits no other cluster. Nothing until all members check tokens.
+    pub(crate) fn token_mask(&self) -> Option<u64> {
+        let is_agreed = self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_FAILOVER;
+        let digest = self.cluster_identity().digest().filter(|_| is_agreed)?;
+        Some(if seeded!(BasisIgnoresCluster) { 0 } else { digest })
     }
 
     pub(crate) fn has_whole_identity(&self) -> bool {

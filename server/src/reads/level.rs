@@ -8,7 +8,7 @@ use tidemark_state_machine::seeded;
 use tidemark_storage::Position;
 use tokio::time::Instant;
 
-use super::StateReader;
+use super::{Readiness, StateReader};
 use crate::convert::errors;
 
 /// How fresh the answer to a read must be.
@@ -57,6 +57,18 @@ impl StateReader {
         let own =
             v1::EarlierRead { applied_index, applied_event_id, clock_ms: progress.clock_ms, cluster_digest };
         if covers(own, earlier) { level.reached() } else { level }
+    }
+
+    /// As [`relaxed`](Self::relaxed), for a response that comes from one view. An optimistic read needs no barrier if it gets a token.
+    pub(crate) fn optimistic(&self, level: ReadLevel, consistency: Option<v1::ReadConsistency>) -> ReadLevel {
+        match consistency.and_then(|wanted| wanted.level) {
+            Some(Level::Optimistic(_))
+                if self.readiness() == Readiness::Serving && self.token_mask().is_some() =>
+            {
+                level.reached()
+            }
+            _ => self.relaxed(level, consistency),
+        }
     }
 
     /// Waits until this replica has applied what `level` asks for.

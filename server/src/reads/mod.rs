@@ -72,6 +72,7 @@ struct View {
     found: Result<Result<(), ApiError>, ApiError>,
     /// Without what describes the node.
     state: v1::ReadState,
+    edition: Option<u64>,
 }
 
 /// Reads the state of this replica for requests, subscriptions and relays.
@@ -228,6 +229,7 @@ impl StateReader {
         v1::ReadState {
             node_id: self.raft.identity().node_id,
             cluster_digest: self.cluster_identity().digest(),
+            view_token: view.edition.zip(self.token_mask()).map(|(edition, mask)| edition ^ mask),
             leader_contact_ms: if leads {
                 Some(0)
             } else {
@@ -280,5 +282,5 @@ fn read_view(
         erased_id: boundary.map(|boundary| boundary.erased_id.get()),
         ..Default::default()
     };
-    Ok(View { found, state })
+    Ok(View { found, state, edition: boundary.map(Boundary::edition) })
 }

@@ -95,12 +95,13 @@ impl Connectivity {
         self,
         stream: impl Stream<Item = Result<T, ApiError>> + Unpin,
     ) -> impl Stream<Item = Result<T, ApiError>> {
-        futures::stream::unfold(Some((self, stream)), |guarded| async {
-            let (mut connectivity, mut stream) = guarded?;
+        // The caller gets the error before `stream` is dropped.
+        futures::stream::unfold((Some(self), stream), |(connectivity, mut stream)| async {
+            let mut connectivity = connectivity?;
             tokio::select! {
                 biased;
-                item = stream.next() => Some((item?, Some((connectivity, stream)))),
-                () = connectivity.cut_off() => Some((Err(ApiError::NoQuorum), None)),
+                item = stream.next() => Some((item?, (Some(connectivity), stream))),
+                () = connectivity.cut_off() => Some((Err(ApiError::NoQuorum), (None, stream))),
             }
         })
     }

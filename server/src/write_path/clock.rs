@@ -10,7 +10,7 @@ mod slew;
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tidemark_raft::{clocks::Clocks, environment::Clock};
+use tidemark_raft::{Progress, clocks::Clocks, environment::Clock};
 use tidemark_state_machine::seeded;
 
 use self::slew::{SlewedClock, first_ms};
@@ -39,6 +39,8 @@ impl ClockOptions {
 pub(crate) struct ActiveLeadership {
     pub(crate) term: u64,
     pub(crate) clock: LeaderClock,
+    /// The state before its first stamp.
+    pub(crate) began_with: Progress,
     /// Nothing speaks against removing what has expired by this clock.
     pub(crate) may_remove: bool,
 }

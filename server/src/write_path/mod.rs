@@ -40,6 +40,7 @@ use self::{
     quotas::Quotas,
     sequencer::size,
 };
+use crate::scan_budget::ScanBudget;
 use crate::telemetry::RequestTelemetry;
 
 /// A cheap, cloneable handle: the way into the sequencer for saves with and without a context.
@@ -86,6 +87,19 @@ impl WritePath {
     /// Counters of the sequencer since the start.
     pub fn sequencer_stats(&self) -> &SequencerStats {
         self.inner.sequencer.stats()
+    }
+
+    /// Runs `search` in turn with the long checks of conditions, and with the budget of one. `None`: the database cannot be read.
+    pub(crate) async fn search_long<T: Send + 'static>(
+        &self,
+        search: impl FnOnce(
+            &dyn tidemark_storage::Snapshot,
+            &mut ScanBudget,
+        ) -> Result<T, tidemark_state_machine::Fault>
+        + Send
+        + 'static,
+    ) -> Option<T> {
+        self.inner.history.lanes.search_long(search).await
     }
 
     /// The conditions whose checks were costly on this node.

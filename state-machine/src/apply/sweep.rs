@@ -8,7 +8,8 @@ use tidemark_storage::{
 };
 
 use crate::{
-    command::{FEATURE_LEVEL_FAILOVER, Sweep},
+    command::{FEATURE_LEVEL_EXPIRED_ANCESTORS, Sweep},
+    consumer_group::Expiries,
     fault::Fault,
     idempotency::expiry,
     outcome::Outcome,
@@ -50,12 +51,14 @@ fn remove_happened(state: &mut State<'_>, now_ms: u64) -> Result<usize, Fault> {
     let range = after_removed(happened_until(now_ms), &state.cache.swept.schedule);
     let rows = first_rows(&state.overlay, &range, Direction::Ascending, (ROWS_MAX, usize::MAX))?;
     for (row, size) in &rows {
-        let (_, key) = tables::parse_schedule_key(row)?;
+        let (due_ms, key) = tables::parse_schedule_key(row)?;
         if keeps_rows(state, key.boundary)? {
             state.uncount_scheduled(key.boundary, size)?;
         }
-        // The event may have come due in this very chunk, which finds no row of it any more.
-        state.touched.insert(key.boundary);
+        // If the event has come due in this very chunk, that finds no row of it any more.
+        if due_ms > state.chunk_began_at_ms() {
+            state.announce_due(key)?;
+        }
         state.overlay.delete(row.clone());
     }
     if let Some((last, _)) = rows.last() {
@@ -69,10 +72,10 @@ pub(super) fn remove_expired(state: &mut State<'_>, now_ms: u64, room: usize) ->
     let until_ms = if seeded!(SweepsAhead) { now_ms + 1_000 } else { now_ms };
     let range = after_removed(expired_until(until_ms), &state.cache.swept.expiry);
     let rows = some_keys(&state.overlay, &range, room)?;
-    let mut bytes = 0;
+    let (mut bytes, mut expiries) = (0, Expiries::default());
     for row in &rows {
         if bytes >= BYTES_MAX {
-            return Ok(true);
+            return expiries.record(state).map(|()| true);
         }
         let (_, Expiring::Event(key)) = tables::parse_expiry_key(row)? else {
             unreachable!("the range has no others")
@@ -85,13 +88,15 @@ pub(super) fn remove_expired(state: &mut State<'_>, now_ms: u64, room: usize) ->
             bytes += value.len();
             let event = Event::decode(key, value.clone())?;
             state.remove_event(&boundary, &event, value.len())?;
-            if event.is_scheduled() && state.cache.feature_level >= FEATURE_LEVEL_FAILOVER {
+            if event.is_scheduled() && state.cache.feature_level >= FEATURE_LEVEL_EXPIRED_ANCESTORS {
                 timeline::note_expiry(state, key.position())?;
             }
+            expiries.add(event);
         }
         state.overlay.delete(row.clone());
         state.cache.swept.expiry = row.clone();
     }
+    expiries.record(state)?;
     Ok(rows.len() == room)
 }
 

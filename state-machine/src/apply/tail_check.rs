@@ -90,6 +90,10 @@ pub(super) fn check(
             return Ok(TailResult::Outdated);
         }
     }
+    if context.basis().is_some_and(|basis| basis.is_stale(boundary, now_ms)) {
+        let expected = context.observations()[0].position;
+        return Ok(TailResult::Conflict { observation_index: 0, expected, actual: expected });
+    }
     // An erasure can also make an old event match, for example `not email exists`.
     let is_outdated = boundary.was_erased_after(checked.frontier) && !seeded!(ErasureUnseen);
     Ok(if is_outdated { TailResult::Outdated } else { TailResult::Holds })

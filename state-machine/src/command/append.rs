@@ -14,7 +14,7 @@ use super::{
 use crate::{
     access::{self, Verifier},
     catalog,
-    context::{CheckedHistory, WriteContext},
+    context::{Basis, CheckedHistory, WriteContext},
     fault::Malformed,
     lease::Fence,
 };
@@ -148,8 +148,10 @@ pub(super) fn check_batch<R: Borrow<AppendRequest>>(
 impl AppendRequest {
     /// The feature level that a replica must support to apply this request.
     pub fn feature_level(&self) -> u32 {
-        // All events of a save have its trace, or none.
-        if self.events.first().is_some_and(|event| crate::stored_event::is_traced(&event.stored)) {
+        if self.basis().is_some() {
+            super::FEATURE_LEVEL_FAILOVER
+        } else if self.events.first().is_some_and(|event| crate::stored_event::is_traced(&event.stored)) {
+            // All events of a save have its trace, or none.
             super::FEATURE_LEVEL_TRACES
         } else if self.writes_to_catalog(catalog::archive::is_promotion) {
             super::FEATURE_LEVEL_SITES
@@ -195,6 +197,10 @@ impl AppendRequest {
                 event.stored = [&event.stored[..], &field].concat().into();
             }
         }
+    }
+
+    fn basis(&self) -> Option<Basis> {
+        self.context.as_ref()?.basis()
     }
 
     fn writes_to_catalog(&self, is_meant: fn(&Bytes) -> bool) -> bool {
@@ -253,6 +259,7 @@ impl AppendRequest {
             }),
             fence: self.fence.as_ref().map(Fence::to_record),
             verifier: self.context.as_ref().map(|context| context.verifier().0.clone()).unwrap_or_default(),
+            basis: self.basis().map(Basis::to_record),
         }
     }
 
@@ -270,7 +277,8 @@ impl AppendRequest {
             context: (!request.context.is_empty())
                 .then(|| WriteContext::decode(request.context))
                 .transpose()?
-                .map(|context| context.with_verifier(Verifier(request.verifier))),
+                .map(|context| context.with_verifier(Verifier(request.verifier)))
+                .map(|context| context.with_basis(request.basis.map(Basis::from_record))),
             checked: request.checked.map(CheckedHistory::from_record).transpose()?,
             tracking: request
                 .tracking

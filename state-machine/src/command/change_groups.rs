@@ -42,6 +42,8 @@ pub enum GroupChange {
     Purge(ParkedRange),
     /// Changes the settings of a group, or rewinds it.
     Update(Box<UpdateGroup>),
+    /// Records for the next leader what consumers hold, or withdraws that.
+    HandOver(record::HandOverGroups),
 }
 
 /// Gives a group its next revision. Commands that name an earlier one take no effect.
@@ -83,6 +85,7 @@ impl ChangeGroups {
                 super::FEATURE_LEVEL_APPLICATIONS
             }
             GroupChange::Update(_) => FEATURE_LEVEL_RETENTION,
+            GroupChange::HandOver(_) => super::FEATURE_LEVEL_FAILOVER,
             _ => FEATURE_LEVEL_INCARNATIONS,
         }
     }
@@ -96,6 +99,7 @@ impl ChangeGroups {
             GroupChange::Advance(advance) => advance.time_ms = time_ms,
             GroupChange::Replay(range) | GroupChange::Purge(range) => range.time_ms = time_ms,
             GroupChange::Update(update) => update.time_ms = time_ms,
+            GroupChange::HandOver(handover) => handover.time_ms = time_ms,
         }
         self
     }
@@ -108,6 +112,7 @@ impl ChangeGroups {
             GroupChange::Advance(advance) => Change::Advance(advance.to_record()),
             GroupChange::Replay(range) => Change::Replay(range.to_record()),
             GroupChange::Purge(range) => Change::Purge(range.to_record()),
+            GroupChange::HandOver(handover) => Change::HandOver(handover.clone()),
             GroupChange::Update(update) => Change::Update(record::UpdateGroup {
                 time_ms: update.time_ms,
                 group: Some(update.group.to_record()),
@@ -129,6 +134,9 @@ impl ChangeGroups {
             Change::Advance(advance) => GroupChange::Advance(AdvanceFloors::from_record(advance)?),
             Change::Replay(range) => GroupChange::Replay(ParkedRange::from_record(range)?),
             Change::Purge(range) => GroupChange::Purge(ParkedRange::from_record(range)?),
+            Change::HandOver(handover) => {
+                checked_time(handover.time_ms).map(|_| GroupChange::HandOver(handover))?
+            }
             Change::Update(update) => GroupChange::Update(Box::new(UpdateGroup {
                 time_ms: checked_time(update.time_ms)?,
                 group: GroupLife::from_record(update.group)?,
@@ -141,6 +149,7 @@ impl ChangeGroups {
         let groups = match &change {
             GroupChange::Settle(settle) => settle.groups.len(),
             GroupChange::Advance(advance) => advance.advances.len(),
+            GroupChange::HandOver(_) => 0,
             GroupChange::Delete(_)
             | GroupChange::Replay(_)
             | GroupChange::Purge(_)

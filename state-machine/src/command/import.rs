@@ -58,7 +58,9 @@ impl ImportRows {
                 && crate::catalog::schemas::imported(value)
                     .is_some_and(|row| row.schemas.iter().any(|one| one.withdrawn))
         };
-        if self.rows.iter().any(has_withdrawn) {
+        if self.rows.iter().any(|(key, value)| consumer_group::has_loss(key, value)) {
+            super::FEATURE_LEVEL_FAILOVER
+        } else if self.rows.iter().any(has_withdrawn) {
             super::FEATURE_LEVEL_RENAMES
         } else if self.rows.iter().any(|(key, _)| key.first() == Some(&tables::SCHEMAS)) {
             super::FEATURE_LEVEL_SCHEMAS

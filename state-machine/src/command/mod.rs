@@ -121,7 +121,10 @@ pub const FEATURE_LEVEL_RENAMES: u32 = 24;
 pub const FEATURE_LEVEL_SITES: u32 = 25;
 
 /// The timeline records the expiry of an ancestor's last event.
-pub const FEATURE_LEVEL_FAILOVER: u32 = 26;
+pub const FEATURE_LEVEL_EXPIRED_ANCESTORS: u32 = 26;
+
+/// Leaders hand ordered groups over, and appends can have a basis.
+pub const FEATURE_LEVEL_FAILOVER: u32 = 27;
 
 /// The newest feature level that this build can apply.
 pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_FAILOVER;

@@ -22,7 +22,10 @@ use crate::{
 pub const EVENTS_MAX: usize = 128;
 
 /// Bytes of their rows, unless one has more.
-const BYTES_MAX: usize = 1 << 20;
+pub const BYTES_MAX: usize = 1 << 20;
+
+/// Keys for an event whose boundary has just needed a long search: enough with an index.
+const INDEXED_KEYS: u64 = 16;
 
 /// The result of one search.
 #[derive(Debug, Default)]
@@ -38,7 +41,7 @@ pub struct DueEvents {
 }
 
 /// Looks at conditional events whose time has come in `source`, one snapshot, from the physical key `from` on. Each may
-/// cost `search_keys` keys. Those that `is_known` are passed over.
+/// cost `search_keys` keys, until one of its boundary has needed more. Those that `is_known` are passed over.
 pub fn due_events(
     source: &(impl Read + ?Sized),
     from: &Bytes,
@@ -73,7 +76,9 @@ pub fn due_events_with(
             continue;
         };
         bytes += row_bytes.max(request.context.as_ref().map_or(0, |context| context.encoded().len()));
-        let checked = view.check(&request, &mut RowBudget(search_keys))?;
+        let lacks_index = found.long.iter().any(|long| long.boundary == key.boundary);
+        let keys = if lacks_index { INDEXED_KEYS.min(search_keys) } else { search_keys };
+        let checked = view.check(&request, &mut RowBudget(keys))?;
         match verdict(&checked) {
             Some(verdict) => found.resolutions.push(Resolution { event: key, verdict, missed }),
             None if matches!(checked, HistoryCheck::OverBudget { .. }) => found.long.push(key),

@@ -22,6 +22,7 @@
 
 mod backlog;
 pub mod definition;
+mod losses;
 mod places;
 mod ranges;
 mod read;
@@ -43,6 +44,8 @@ use crate::{
 
 pub use backlog::{Backlog, Counted};
 pub use definition::GroupDefinition;
+pub(crate) use losses::Expiries;
+pub use losses::may_have_lost;
 pub(crate) use places::{GroupPlaces, Joined};
 pub use read::{
     GroupPage, ParkedPage, SettledPage, Unfinished, group, groups, parked, progress, retries, retries_due,
@@ -50,7 +53,7 @@ pub use read::{
 };
 pub use retention::removable;
 pub use rows::{Group, GroupProgress, Parked, Retry, SettledRange};
-pub(crate) use rows::{erase_reason, is_extended, is_intact, is_revised};
+pub(crate) use rows::{erase_reason, has_loss, is_extended, is_intact, is_revised};
 
 /// Maximum number of groups of one boundary, including those whose rows are being removed. Each gets every event,
 /// so a much higher limit would cost more than the boundary itself.

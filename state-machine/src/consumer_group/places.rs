@@ -41,7 +41,14 @@ impl<'o, 'b> GroupPlaces<'o, 'b> {
     /// Writes the rows of a new group whose deliveries begin after `start`.
     pub(crate) fn begin(overlay: &'o mut Overlay<'b>, group: &Group, start: Position) {
         group.store(overlay);
-        let progress = GroupProgress { floor: start, settled: 0, retries: 0, parked: 0 };
+        let progress = GroupProgress {
+            floor: start,
+            settled: 0,
+            retries: 0,
+            parked: 0,
+            lost_to: None,
+            held_until_ms: 0,
+        };
         let (boundary, epoch) = (group.life.boundary, group.life.epoch);
         Self {
             overlay,
@@ -79,6 +86,7 @@ impl<'o, 'b> GroupPlaces<'o, 'b> {
     }
 
     pub(crate) fn store(mut self) {
+        self.progress.lost_to = self.progress.lost_to.filter(|to| *to > self.progress.floor);
         self.ranges.write(self.overlay);
         self.overlay.put(tables::group_progress_key(self.boundary, self.epoch), self.progress.encode());
     }

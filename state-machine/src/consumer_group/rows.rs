@@ -10,7 +10,11 @@ use tidemark_storage::{
 };
 
 use super::{GroupDefinition, GroupLife};
-use crate::{context::position_to_record, fault::Fault, positions::place_from_record};
+use crate::{
+    context::{position_from_record, position_to_record},
+    fault::Fault,
+    positions::place_from_record,
+};
 
 /// A consumer group as all replicas know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,6 +84,10 @@ pub struct GroupProgress {
     pub retries: u32,
     /// Parked events.
     pub parked: u32,
+    /// Until the floor gets here, a consumer may hold an event that the group no longer finds. Only ordered groups have it.
+    pub lost_to: Option<Position>,
+    /// Until this time, a consumer of an ordered group may hold an event under a timeout that was lowered since.
+    pub held_until_ms: u64,
 }
 
 impl GroupProgress {
@@ -89,6 +97,8 @@ impl GroupProgress {
             settled: self.settled,
             retries: self.retries,
             parked: self.parked,
+            lost_to: self.lost_to.map(position_to_record),
+            held_until_ms: self.held_until_ms,
         }
         .encode_to_vec()
     }
@@ -96,7 +106,15 @@ impl GroupProgress {
     pub(super) fn decode(physical: &[u8], value: &[u8]) -> Result<Self, Fault> {
         let row: record::GroupProgressRow = decode(physical, value)?;
         let floor = place_from_record(row.floor).map_err(|_| corrupt(physical, None))?;
-        Ok(Self { floor, settled: row.settled, retries: row.retries, parked: row.parked })
+        let lost_to = row.lost_to.map(position_from_record);
+        Ok(Self {
+            floor,
+            settled: row.settled,
+            retries: row.retries,
+            parked: row.parked,
+            lost_to,
+            held_until_ms: row.held_until_ms,
+        })
     }
 }
 
@@ -204,6 +222,14 @@ pub(crate) fn is_revised(physical: &[u8], value: &[u8]) -> bool {
     matches!(tables::parse_group_row(physical), Ok(GroupRow::Group))
         && Group::decode(physical, value)
             .is_ok_and(|group| group.life.revision > 0 || group.original.is_some())
+}
+
+/// Whether a row is the progress of a group that records a loss or a lowered timeout, which needs feature level 27.
+pub(crate) fn has_loss(physical: &[u8], value: &[u8]) -> bool {
+    physical.first() == Some(&tables::CONSUMER_GROUPS)
+        && matches!(tables::parse_group_row(physical), Ok(GroupRow::Progress))
+        && GroupProgress::decode(physical, value)
+            .is_ok_and(|progress| progress.lost_to.is_some() || progress.held_until_ms > 0)
 }
 
 /// Whether a row of the table is well formed.

@@ -38,7 +38,7 @@ impl AwaitedValues {
             (!tags.is_empty()).then(|| tags.into_iter().map(of_tag).collect())
         };
         let criteria: Option<_> = query.criteria.iter().map(of_criterion).collect();
-        Ok(criteria.filter(|_| boundary.allows_shortcuts()).map(Self))
+        Ok(criteria.map(Self))
     }
 
     /// Every match has one of these.

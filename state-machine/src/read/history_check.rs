@@ -19,7 +19,7 @@ use crate::{
     idempotency,
     index::plan::Planner,
     outcome::{AppendOutcome, AppendRejection},
-    read::{self, Budget, Latest, Unlimited, latest::latest_planned, unchanged},
+    read::{self, Budget, Latest, Unlimited, latest::latest_planned, together::SharedSearches, unchanged},
     retention, seeded,
 };
 
@@ -63,6 +63,8 @@ pub struct HistoryView<'s, R: Read + ?Sized> {
     clock_ms: u64,
     last_event_id: EventId,
     boundaries: BTreeMap<BoundaryHash, Option<Known>>,
+    /// Only in a view that checks the requests of one boundary.
+    pub(super) shared: SharedSearches,
 }
 
 /// A boundary and how its queries are planned.
@@ -75,7 +77,13 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
     /// Reads what does not depend on a request.
     pub fn new(source: &'s R) -> Result<Self, Fault> {
         let (clock_ms, last_event_id) = (read::clock_ms(source)?, read::last_event_id(source)?);
-        Ok(Self { source, clock_ms, last_event_id, boundaries: BTreeMap::new() })
+        Ok(Self {
+            source,
+            clock_ms,
+            last_event_id,
+            boundaries: BTreeMap::new(),
+            shared: SharedSearches::default(),
+        })
     }
 
     fn known(&mut self, hash: BoundaryHash) -> Result<Option<&Known>, Fault> {
@@ -136,6 +144,7 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
     /// Checks the observations alone.
     fn search(&mut self, request: &AppendRequest, budget: &mut dyn Budget) -> Result<HistoryCheck, Fault> {
         let (source, clock_ms, last_event_id) = (self.source, self.clock_ms, self.last_event_id);
+        let shared = self.shared.clone();
         let Known { boundary, planner } = match self.admit(request)? {
             Ok(known) => known,
             Err(rejection) => return Ok(HistoryCheck::Rejected(rejection)),
@@ -189,10 +198,14 @@ impl<'s, R: Read + ?Sized> HistoryView<'s, R> {
                 })
             };
             let positions = (after, observation.position);
-            let shortcut =
-                unchanged::latest_match(source, planner, boundary, &asked, positions, clock_ms, budget)?;
+            let shortcut = match shared.latest_match(asked.query(), after) {
+                None => {
+                    unchanged::latest_match(source, planner, boundary, &asked, positions, clock_ms, budget)?
+                }
+                known => known,
+            };
             if shortcut.is_some() && cross_check::is_enabled() {
-                assert_eq!(shortcut, search(&mut Unlimited)?, "the forward seek differs from the search");
+                assert_eq!(shortcut, search(&mut Unlimited)?, "a shortcut differs from the search");
             }
             let Some(found) = (if shortcut.is_some() { shortcut } else { search(budget)? }) else {
                 return Ok(HistoryCheck::OverBudget { observation_index });

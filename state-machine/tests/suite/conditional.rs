@@ -208,6 +208,16 @@ impl Run {
         loop {
             let found = due_events(state, &from, u64::MAX, |_| false).expect("readable");
             assert!(found.long.is_empty());
+            let request =
+                |one: &Resolution| request_of(state, &one.event).expect("readable").expect("pending");
+            let requests = Vec::from_iter(found.resolutions.iter().map(request));
+            let together = read::check_together(state, &requests, &mut Unlimited).expect("readable");
+            assert!(
+                together
+                    .iter()
+                    .map(verdict)
+                    .eq(found.resolutions.iter().map(|one| Some(one.verdict.clone())))
+            );
             if !found.resolutions.is_empty() {
                 self.propose(found.resolutions);
             }

@@ -2,6 +2,7 @@
 
 pub mod late;
 mod limits;
+mod losses;
 mod retention;
 
 use std::{collections::BTreeMap, num::NonZeroU64};

@@ -85,6 +85,11 @@ pub fn timeline_key() -> Bytes {
     metadata_key("timeline")
 }
 
+/// The row in which a leader tells its successor what the consumers of ordered groups hold.
+pub fn handover_key() -> Bytes {
+    metadata_key("groups/handover")
+}
+
 /// The row of the archive's policy and progress.
 pub fn archive_key() -> Bytes {
     metadata_key("archive")

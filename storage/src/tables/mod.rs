@@ -35,6 +35,7 @@
 //! raft/membership        the effective membership                           yes
 //! clock                  u64, the replicated clock in ms                    yes
 //! expiry/removed         how much of one expiry row is removed already      yes
+//! groups/handover        HandoverRow, between two leaders                   yes
 //! lease/time             by how much lease time lags the clock              yes
 //! members/last-id        u64, the largest node id ever given                yes
 //! members/feature-level  u64, the newest commands that every member knows   yes

@@ -6,3 +6,4 @@ pub mod contexts_held;
 pub mod money_conserved;
 pub mod one_registration;
 pub mod one_winner;
+pub mod views_current;

@@ -48,6 +48,27 @@ impl Admin {
                 let written = client.save(SaveRequest::new(boundary).events(events)).await?;
                 return Ok(json!({"position": observed_text(written.log_position.as_ref())}));
             }
+            "keep_last_event" => {
+                let request = v1::ChangeBoundaryRequest {
+                    name: boundary,
+                    max_events: Some(1),
+                    partial_history: true,
+                    confirm: true,
+                    ..Default::default()
+                };
+                BoundariesClient::new(client.channel())
+                    .change_boundary(request)
+                    .await
+                    .map_err(ApiError::from)?;
+            }
+            "view" => {
+                let page = client
+                    .get_events(v1::GetEventsRequest { boundary, count: 1, ..Default::default() })
+                    .await?;
+                return Ok(
+                    json!({"has_token": page.read_state.is_some_and(|state| state.view_token.is_some())}),
+                );
+            }
             "leader" => {
                 // After a linearizable read the node knows the present leader.
                 client.list_leases().await?;

@@ -83,6 +83,9 @@ impl Stage {
             if let ("kill" | "stop", Some(proxy)) = (fault, self.proxies.get_mut(&id)) {
                 proxy.refuse().await.map_err(broken)?;
             }
+            if let ("kill", Some((proxy, _))) = (fault, self.peer_proxies.get_mut(&id)) {
+                proxy.refuse().await.map_err(broken)?;
+            }
             match fault {
                 "kill" => self.cluster.kill(id).await?,
                 "stop" => drop(self.cluster.stop(id, PATIENCE).await?),
@@ -116,7 +119,10 @@ impl Stage {
             resuming.abort();
             signal(pid, Signal::Continue)?;
         }
-        self.peer_proxies.values().for_each(|(proxy, _)| proxy.set(OPEN));
+        for (proxy, _) in self.peer_proxies.values_mut() {
+            proxy.set(OPEN);
+            proxy.listen().map_err(broken)?;
+        }
         for (id, proxy) in &mut self.proxies {
             proxy.lead_to(self.cluster.client_address(*id));
             proxy.set(OPEN);

@@ -90,7 +90,7 @@ impl<'s> Player<'s> {
             self.problem = problem.map(|problem| format!("step {number}, {}: {problem}", shown(json)));
             if let Some(what) = json["timed"].as_str() {
                 let seconds = self.struck_at.elapsed().as_secs_f64();
-                say(&format!("{seconds:>12.1} s  after the fault: {what} in {}", self.driver.language));
+                say(&format!("{seconds:>12.2} s  after the fault: {what} in {}", self.driver.language));
             }
         }
     }

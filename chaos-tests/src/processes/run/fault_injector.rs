@@ -1,6 +1,7 @@
 //! Injects faults while clients work, one or two at a time.
 
 mod full_disks;
+mod refusals;
 mod repair;
 mod slow_disks;
 
@@ -153,6 +154,7 @@ impl FaultInjector {
             Nemesis::Kill => {
                 holds.down = vec![victim];
                 cluster.kill(victim).await?;
+                self.expect_refusal(cluster, victim).await;
                 format!("node {victim} killed")
             }
             Nemesis::KillAll => {
@@ -211,6 +213,21 @@ impl FaultInjector {
                 let leader = cluster.wait_leader(Duration::from_secs(1)).await.unwrap_or(victim);
                 holds.cuts = both_ways(leader, &others_than(leader));
                 format!("leader {leader} cut off")
+            }
+            Nemesis::RejectAll => {
+                let leader = cluster.wait_leader(Duration::from_secs(1)).await.unwrap_or(victim);
+                for follower in others_than(leader) {
+                    self.hosts().reject(follower, leader)?;
+                    holds.rejected.push((follower, leader));
+                }
+                format!("leader {leader} rejects its followers")
+            }
+            Nemesis::RejectOne => {
+                let leader = cluster.wait_leader(Duration::from_secs(1)).await.unwrap_or(victim);
+                let follower =
+                    *others_than(leader).choose(&mut self.random).expect("a cluster has followers");
+                self.reject_one(follower, leader, is_alone).await?;
+                format!("leader {leader} rejects node {follower}")
             }
             Nemesis::Clock => {
                 let ahead_ms = self.random.random_range(-CLOCK_MS_MAX..=CLOCK_MS_MAX);

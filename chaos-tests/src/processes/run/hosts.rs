@@ -92,6 +92,27 @@ impl Hosts {
         self.filter(to, &["-D", "INPUT", "-s", &source, "-j", "DROP"])
     }
 
+    /// Resets the connections between two hosts, and refuses new ones.
+    pub(super) fn reject(&self, follower: u64, leader: u64) -> Result<(), HostsError> {
+        self.change_rejection("-A", follower, leader)
+    }
+
+    /// Undoes one rejection.
+    pub(super) fn accept(&self, follower: u64, leader: u64) -> Result<(), HostsError> {
+        self.change_rejection("-D", follower, leader)
+    }
+
+    /// Only the sender of a packet gets a reset. So the leader's data still pass, and the follower is reset when it responds.
+    fn change_rejection(&self, change: &str, follower: u64, leader: u64) -> Result<(), HostsError> {
+        for (from, to, packets) in [(leader, follower, "--syn"), (follower, leader, "--tcp-flags RST NONE")] {
+            let source = self.address(from);
+            let rule =
+                format!("{change} INPUT -s {source} -p tcp {packets} -j REJECT --reject-with tcp-reset");
+            self.filter(to, &Vec::from_iter(rule.split(' ')))?;
+        }
+        Ok(())
+    }
+
     fn filter(&self, id: u64, arguments: &[&str]) -> Result<(), HostsError> {
         run("nsenter", &[&[self.network(id).as_str(), "iptables", "-w"], arguments].concat())
     }

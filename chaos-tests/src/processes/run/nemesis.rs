@@ -28,6 +28,10 @@ pub(super) enum Nemesis {
     Flapping,
     /// The leader is cut off from the other nodes, but not from clients.
     LeaderAlone,
+    /// A firewall resets and refuses the connections between the leader and all followers. Clients still reach it.
+    RejectAll,
+    /// The same for one follower, and the leader stays.
+    RejectOne,
     /// One node is started again with a clock that is wrong by up to ten minutes.
     Clock,
     /// The disk of one node is full, so that it stops.
@@ -50,6 +54,7 @@ impl Nemesis {
     /// Whether nodes need hosts of their own for it.
     pub(super) fn needs_hosts(self) -> bool {
         matches!(self, Self::Halves | Self::OneWay | Self::Bridge | Self::Flapping | Self::LeaderAlone)
+            || matches!(self, Self::RejectAll | Self::RejectOne)
     }
 
     /// Whether nodes need disks of their own for it.

@@ -18,7 +18,7 @@ use super::{
     security::admin_token,
 };
 use crate::{
-    history::{Append, History},
+    history::{Append, Handled, History},
     processes::{
         Error,
         boundaries::wait_active,
@@ -133,12 +133,16 @@ impl Round {
     pub(super) fn shown(&self) -> String {
         let acknowledged =
             |appends: &[Append]| appends.iter().filter(|append| append.is_acknowledged()).count();
+        let ordered = self.history.consumed.iter().filter(|group| group.ordered_by.is_some());
+        let steps = ordered.flat_map(|group| &group.steps);
         format!(
-            "{} faults, {} saves of workloads and {} of applications acknowledged, {} reads, {} problems",
+            "{} faults, {} saves of workloads and {} of applications acknowledged, {} reads, \
+             {} ordered deliveries, {} problems",
             self.faults.len(),
             acknowledged(&self.history.appends),
             acknowledged(&self.steady),
             self.history.reads.len(),
+            steps.filter(|step| matches!(step, Handled::Delivered(_))).count(),
             self.problems.len()
         )
     }

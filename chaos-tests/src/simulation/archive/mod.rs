@@ -17,11 +17,8 @@ use rand::{
     rngs::SmallRng,
     seq::{IndexedRandom, IteratorRandom},
 };
-use tidemark_raft::{
-    Leadership,
-    archive::{Error, Plan, Policy, Replay, Stop, Wanted},
-};
-use tidemark_state_machine::{Command, StateDigest, command::FEATURE_LEVEL_NONCE, digest::digest};
+use tidemark_raft::archive::{Error, Plan, Policy, Replay, Stop, Wanted};
+use tidemark_state_machine::{StateDigest, digest::digest};
 use tidemark_storage::{
     Db, Engine,
     model::{ModelDisk, ModelEngine},
@@ -33,7 +30,7 @@ use self::{
     bucket::Bucket,
     operator::{Interruption, Operator},
 };
-use super::{Failure, cluster::Cluster, node::Running};
+use super::{Failure, cluster::Cluster};
 use crate::{
     history::{Archived, Flush, HeldLog, History, Restore},
     invariants,
@@ -71,7 +68,6 @@ impl Archiving {
 
     /// Starts the archive, and then faults and commands that go on for the time `lasts`.
     pub(super) async fn start(&mut self, lasts: Duration, scrubs: bool) -> Result<(), Failure> {
-        set_nonce(&self.operator.cluster).await;
         self.operator.settle().await?;
         let Self { operator, tasks, random, .. } = self;
         let (now, until) = (Instant::now(), Instant::now() + lasts);
@@ -186,21 +182,6 @@ impl Archiving {
         let archive = SimulatedStore::new(self.random.random(), bucket).archive(None);
         let replay = async { Plan::new(&archive, wanted).await?.run(new_database()?, &drop).await };
         replay.await.map_err(|error| error.to_string())
-    }
-}
-
-/// An archive needs the cluster's whole identity, and simulated nodes lack the task that completes it.
-async fn set_nonce(cluster: &Cluster) {
-    loop {
-        for (_, Running { raft, .. }) in cluster.running() {
-            let Leadership::Ready { term } = *raft.leadership().borrow() else { continue };
-            let command = Command::SetClusterNonce(1).encode(raft.group_id());
-            let is_agreed = raft.progress().borrow().feature_level >= FEATURE_LEVEL_NONCE;
-            if is_agreed && async { raft.propose(command, term).await?.await }.await.is_ok() {
-                return;
-            }
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 

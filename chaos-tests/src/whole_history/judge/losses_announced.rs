@@ -106,6 +106,7 @@ impl<'r> Ledger<'r> {
             | Step::Seen { .. }
             | Step::BackedUp
             | Step::Restored { .. }
+            | Step::Decided { .. }
             | Step::Site(..) => {}
         }
         Ok(())

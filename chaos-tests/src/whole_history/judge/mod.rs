@@ -21,6 +21,7 @@ pub fn judge(record: &Record) -> Result<Meetings, Vec<Violation>> {
         ("losses_announced", losses_announced::check(&steps, &mut meetings)),
         ("values_confined", values_confined::check(&steps)),
         ("rules_hold", rules_hold::check(&steps)),
+        ("views_current", rules_hold::views_current(&steps)),
         ("replaced_site_stops", sites::replaced_site_stops(&steps)),
         ("promoted_site_serves", sites::promoted_site_serves(&steps)),
         ("erasures_last", sites::erasures_last(&steps)),

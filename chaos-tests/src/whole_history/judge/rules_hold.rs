@@ -30,6 +30,14 @@ pub(super) fn check(steps: &[Step]) -> Verdict {
     Ok(())
 }
 
+/// No optimistic decision has committed on events that had changed or gone.
+pub(super) fn views_current(steps: &[Step]) -> Verdict {
+    steps.iter().enumerate().try_for_each(|(number, step)| match step {
+        Step::Decided { lost: Some(lost) } => Err(format!("the view of step {number} had lost {lost}")),
+        _ => Ok(()),
+    })
+}
+
 fn forbids(earlier: &Event, later: &Event) -> bool {
     if later.kind == Kind::Overdue {
         return earlier.kind == Kind::Payment;

@@ -15,10 +15,13 @@ use super::{
     definitions::BY_CUSTOMER,
     names::any_of,
 };
-use crate::whole_history::{
-    Feature, Site,
-    planted::{Customer, Place, address},
-    record::{Command, Event, Kind, Release, Slip, Step},
+use crate::{
+    whole_history::{
+        Feature, Site,
+        planted::{Customer, Place, address},
+        record::{Command, Event, Kind, Release, Slip, Step},
+    },
+    workloads::optimistic::View,
 };
 
 const UNIQUE: [Kind; 4] = [Kind::Registered, Kind::Payment, Kind::Payment, Kind::Booked];
@@ -69,6 +72,47 @@ impl<S: Site> Shop<'_, S> {
         for _ in (0..2).filter(|_| self.setup.mode == SchemaMode::Strict) {
             let event = self.event(kind, customer, item, self.one_of(&self.setup.releases));
             self.append(vec![Event { slip: Some(slip), ..event }]).await?;
+        }
+        Ok(())
+    }
+
+    /// The oldest release begins a decision. A node that lags may still have erased addresses, so the response is not searched.
+    pub(super) async fn read_optimistically(&self) -> Done<Option<(Release, View)>> {
+        let release = self.setup.releases[0];
+        let own = self.names.customer.equals(release, &format!("c-{}", self.one_of(&self.customers)));
+        let query = query(match self.within(0..3) {
+            0 => format!("{} and {own}", self.of_type(Kind::Registered, release)),
+            1 => self.of_type(Kind::Payment, release),
+            _ => self.of_type(Kind::Reminder, release),
+        });
+        let page = self.insist(&self.admin, View::request(self.boundary(), &query, true)).await?;
+        Ok(page.ok().and_then(|page| Some((release, View::new(query, page)?))))
+    }
+
+    /// Ends that decision, in whichever boundary and cluster the shop is by now.
+    pub(super) async fn decide_on(&self, release: Release, view: &View) -> Done {
+        if !self.setup.releases.contains(&release) {
+            return Ok(());
+        }
+        let later = self.administer(View::request(self.boundary(), &view.query, false)).await?;
+        let event = self.event(Kind::Reminder, self.one_of(&self.customers), 0, release);
+        let mut request = v1::SaveEventsRequest {
+            boundary: self.boundary(),
+            events: vec![self.encode(&event)],
+            idempotency_key: event.id.to_string(),
+            ..Default::default()
+        };
+        view.bind(&mut request);
+        match self.ask(&self.admin, request).await? {
+            Ok(_) => {
+                self.acknowledge(event, true);
+                self.record.note(Step::Decided { lost: view.lost_in(&later) });
+            }
+            Err(ApiError::ContextConflict { .. }) => {}
+            Err(ApiError::InvalidRequest { why, .. })
+                if release == Release::Old && why.contains("renamed") => {}
+            Err(error) if error.as_history_lost().is_some() => {}
+            Err(error) => return Err(format!("the optimistic append of {event:?} is refused: {error}")),
         }
         Ok(())
     }

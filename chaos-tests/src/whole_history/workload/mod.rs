@@ -158,8 +158,14 @@ impl<'r, S: Site> Shop<'r, S> {
                 self.site.disturb();
             }
             let chosen = drawn.choose_weighted(self.random.get_mut(), |(_, weight, _)| *weight);
-            let (.., action) = chosen.expect("some actions need no feature");
+            let (needs, _, action) = chosen.expect("some actions need no feature");
+            let changes_events = matches!(needs, [Retention | Erasure | Transfers | Restores]);
+            let decides = self.draws(Conditions, if changes_events { 1.0 } else { 0.1 });
+            let view = if decides { self.read_optimistically().await? } else { None };
             action(self).await?;
+            if let Some((release, view)) = view {
+                self.decide_on(release, &view).await?;
+            }
             sleep(Duration::from_millis(self.within(0..100).into())).await;
         }
         Ok(())

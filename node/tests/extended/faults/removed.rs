@@ -84,7 +84,7 @@ async fn served_after_removal(more: &[(&str, &str)]) -> [bool; 3] {
     [
         is_answered().await,
         !matches!(leader.forward(futures::stream::empty().boxed()).await, Err(PeerError::Refused(_))),
-        !matches!(leader.read_index(peer::ReadIndexRequest {}).await, Err(PeerError::Refused(_))),
+        !matches!(leader.read_index(peer::ReadIndexRequest::default()).await, Err(PeerError::Refused(_))),
     ]
 }
 

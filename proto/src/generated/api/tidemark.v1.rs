@@ -28,7 +28,7 @@ pub mod attribute {
 /// How fresh a read must be. Nothing set means linearizable.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadConsistency {
-    #[prost(oneof = "read_consistency::Level", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "read_consistency::Level", tags = "1, 2, 3, 4, 5")]
     pub level: ::core::option::Option<read_consistency::Level>,
 }
 /// Nested message and enum types in `ReadConsistency`.
@@ -48,12 +48,18 @@ pub mod read_consistency {
         /// node reads linearizably.
         #[prost(message, tag = "4")]
         AsFreshAs(super::EarlierRead),
+        /// For a decision whose append has a `Basis`. A response with a `view_token` may be stale; any other is linearizable.
+        /// Only `GetEvents`, and a short `GetLatestByCriteria` of one page, skip the quorum.
+        #[prost(message, tag = "5")]
+        Optimistic(super::Optimistic),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Linearizable {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Local {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Optimistic {}
 /// These fields of the `ReadState` of an earlier read.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EarlierRead {
@@ -627,6 +633,23 @@ pub struct SaveEventsRequest {
     /// Stands for the caller's own request, at most 64 KiB. Its hash is kept with the idempotency key, for `GetWriteResult`.
     #[prost(string, tag = "8")]
     pub fingerprint: ::prost::alloc::string::String,
+    /// Needs `consistency` and feature level 27. A repeat under the same idempotency key may have another one.
+    #[prost(message, optional, tag = "9")]
+    pub basis: ::core::option::Option<Basis>,
+}
+/// What a decision has read. If one of those events may have changed or gone, the append fails with a CONTEXT_CONFLICT of its first
+/// condition, whose `actual` equals `expected`. The conditions themselves detect new events.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Basis {
+    /// From the `ReadState` of the first read.
+    #[prost(fixed64, tag = "1")]
+    pub view_token: u64,
+    /// The smallest position among the events. Absent: there were none.
+    #[prost(message, optional, tag = "2")]
+    pub first_position: ::core::option::Option<Position>,
+    /// The earliest `expires_at` among them, in milliseconds since 1970. 0: none expires.
+    #[prost(uint64, tag = "3")]
+    pub expires_at_ms: u64,
 }
 /// A position in an external log (a source). A save that carries it commits only if it moves the source forward.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1089,6 +1112,9 @@ pub struct ReadState {
     /// Changes with the cluster's identity, as after a restore.
     #[prost(uint64, optional, tag = "10")]
     pub cluster_digest: ::core::option::Option<u64>,
+    /// An opaque value for `Basis`. Absent below feature level 27.
+    #[prost(fixed64, optional, tag = "11")]
+    pub view_token: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PingRequest {

@@ -304,7 +304,13 @@ pub struct InstallSnapshotResponse {
     pub vote: ::core::option::Option<crate::record::Vote>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReadIndexRequest {}
+pub struct ReadIndexRequest {
+    /// The sender, and its vote after the reads had arrived. If that is the leader's, the leader need not ask the sender.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    #[prost(message, optional, tag = "2")]
+    pub vote: ::core::option::Option<crate::record::Vote>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadIndexResponse {
     #[prost(message, optional, tag = "1")]
@@ -850,6 +856,15 @@ pub struct ConsumeRequest {
     /// Encoded `tidemark.v1.ConsumeRequest`.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: ::prost::bytes::Bytes,
+    /// Instead of a request: the node stops. The leader sends no more events, and ends the stream after the consumer's settlements.
+    #[prost(bool, tag = "3")]
+    pub is_stopping: bool,
+    /// In the first message, from feature level 27 on: if the stream ends without `has_left`, the consumer may still be working.
+    #[prost(bool, tag = "4")]
+    pub reports_leaving: bool,
+    /// Instead of a request, as the last message: the consumer has closed its stream or disconnected.
+    #[prost(bool, tag = "5")]
+    pub has_left: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConsumeResponse {

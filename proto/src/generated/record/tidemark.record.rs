@@ -204,6 +204,22 @@ pub struct AppendRequest {
     /// The hash of the password or token that an event of the catalog is about. No event holds it. Feature level 12.
     #[prost(bytes = "bytes", tag = "9")]
     pub verifier: ::prost::bytes::Bytes,
+    /// Only with `context`. It is not stored. Feature level 27.
+    #[prost(message, optional, tag = "10")]
+    pub basis: ::core::option::Option<Basis>,
+}
+/// The append is refused if an event that its decision has read may have changed or gone.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Basis {
+    /// Must be the larger of the boundary's `incarnation` and `erased_id`.
+    #[prost(fixed64, tag = "1")]
+    pub edition: u64,
+    /// Must be after the boundary's cut. Absent: no event was read.
+    #[prost(message, optional, tag = "2")]
+    pub first: ::core::option::Option<Position>,
+    /// Must be after the time of the entry. 0: no event expires.
+    #[prost(uint64, tag = "3")]
+    pub expires_at_ms: u64,
 }
 /// The observations that a save depends on, in the order of the request. Equivalent observations are merged.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -822,6 +838,12 @@ pub struct GroupProgressRow {
     pub retries: u32,
     #[prost(uint32, tag = "4")]
     pub parked: u32,
+    /// From feature level 27 on, in ordered groups, until the floor gets here: a consumer may hold an event that the group no longer finds.
+    #[prost(message, optional, tag = "5")]
+    pub lost_to: ::core::option::Option<Position>,
+    /// In the same groups: until when a consumer may hold an event under a timeout that was lowered since.
+    #[prost(uint64, tag = "6")]
+    pub held_until_ms: u64,
 }
 /// The replicated row of one event that waits for another delivery.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1495,7 +1517,7 @@ pub struct ChangeGroups {
     /// One for each GroupLife in the change, in the same order.
     #[prost(fixed64, repeated, tag = "1")]
     pub incarnations: ::prost::alloc::vec::Vec<u64>,
-    #[prost(oneof = "change_groups::Change", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "change_groups::Change", tags = "2, 3, 4, 5, 6, 7, 8")]
     pub change: ::core::option::Option<change_groups::Change>,
 }
 /// Nested message and enum types in `ChangeGroups`.
@@ -1515,7 +1537,60 @@ pub mod change_groups {
         /// From feature level 14 on.
         #[prost(message, tag = "7")]
         Update(super::UpdateGroup),
+        /// From feature level 27 on.
+        #[prost(message, tag = "8")]
+        HandOver(super::HandOverGroups),
     }
+}
+/// Writes or removes the row `groups/handover`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HandOverGroups {
+    #[prost(fixed64, tag = "1")]
+    pub time_ms: u64,
+    /// An encoded HandoverRow. Empty: the row is removed.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub row: ::prost::bytes::Bytes,
+}
+/// What the consumers of ordered groups may still hold. While this row exists, no leader delivers to them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HandoverRow {
+    /// The last event id when the row was proposed.
+    #[prost(uint64, tag = "1")]
+    pub last_event_id: u64,
+    #[prost(message, optional, tag = "2")]
+    pub unplanned: ::core::option::Option<UnplannedTerm>,
+    #[prost(message, repeated, tag = "3")]
+    pub groups: ::prost::alloc::vec::Vec<HeldEvents>,
+}
+/// The start of the latest leadership that found no HandoverRow.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnplannedTerm {
+    #[prost(uint64, tag = "1")]
+    pub clock_ms: u64,
+    #[prost(uint64, tag = "2")]
+    pub last_event_id: u64,
+    #[prost(uint32, tag = "3")]
+    pub feature_level: u32,
+    /// At least this much time has passed since.
+    #[prost(uint64, tag = "4")]
+    pub age_ms: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HeldEvents {
+    #[prost(fixed64, tag = "1")]
+    pub boundary_hash: u64,
+    #[prost(uint64, tag = "2")]
+    pub incarnation: u64,
+    #[prost(uint64, tag = "3")]
+    pub epoch: u64,
+    #[prost(uint64, tag = "4")]
+    pub revision: u64,
+    /// Empty: any event of the group.
+    #[prost(message, repeated, tag = "5")]
+    pub positions: ::prost::alloc::vec::Vec<Position>,
+    /// Counted from the start of the next leadership.
+    #[prost(uint64, tag = "6")]
+    pub held_for_ms: u64,
 }
 #[cfg_attr(
     feature = "json",

@@ -123,6 +123,7 @@ impl<RT: AsyncRuntime> Members<RT> {
                 if self.contacts.disks.is_unhealthy(to) { Err(ChangeError::Silent(to)) } else { Ok(()) }
             })
             .await?;
+            let _handover = self.contacts.drain.prepare_handover().await;
             loop {
                 // The leader takes no writes from now on. If the request got lost, it must be repeated.
                 self.raft.trigger().transfer_leader(to).await.map_err(|_| ChangeError::Stopped)?;

@@ -1,6 +1,13 @@
 //! Consumers: served here if this node leads, by the leader otherwise.
 
-use std::{mem::take, sync::Arc, time::Duration};
+use std::{
+    mem::take,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use futures::{StreamExt, TryStreamExt};
 use tidemark_proto::{ApiError, query_text::query_text, text, v1};
@@ -25,6 +32,9 @@ use crate::{
 /// While no leader is known, it is looked for again after this long at the latest.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// A consumer waits this long for the successor of an unreachable leader. Its client would back off, and come too late.
+const ELECTION_PATIENCE: Duration = Duration::from_millis(500);
+
 /// A warning quotes this much of a query: the description of a group repeats it for each consumer.
 const QUERY_CHARACTERS_MAX: usize = 400;
 
@@ -48,18 +58,27 @@ impl Api {
             return self.fan_out(wanted, requests, deadline).await;
         }
         let mut leadership = self.raft.leadership();
+        let forwards_until = deadline.min(Instant::now() + ELECTION_PATIENCE);
         loop {
             let current = *leadership.borrow_and_update();
             match current {
                 Leadership::Ready { term } => {
                     let node_id = self.raft.identity().node_id;
                     return self
-                        .consume_led(term, (wanted, open.change_query), requests, node_id, deadline)
+                        .consume_led(
+                            term,
+                            (wanted, open.change_query),
+                            requests,
+                            (node_id, Arc::default()),
+                            deadline,
+                        )
                         .await;
                 }
-                Leadership::Following { leader } => {
-                    return self.forward_consumer(leader, open, requests).await;
-                }
+                Leadership::Following { leader } => match self.forward_consumer(leader, open.clone()).await {
+                    Ok(opened) => return Ok(opened.serve(requests)),
+                    Err(error) if Instant::now() >= forwards_until => return Err(error),
+                    Err(_) => {}
+                },
                 Leadership::Preparing | Leadership::Unknown if Instant::now() >= deadline => {
                     return Err(ApiError::NoQuorum);
                 }
@@ -77,7 +96,7 @@ impl Api {
         term: u64,
         (wanted, mut changes_query): (ValidConsumer, bool),
         requests: Requests,
-        node_id: u64,
+        (node_id, is_cut_off): (u64, Arc<AtomicBool>),
         deadline: Instant,
     ) -> Result<ConsumeStream, ApiError> {
         let name = wanted.group.clone().unwrap_or_default();
@@ -130,6 +149,7 @@ impl Api {
             difference,
             node_id,
             credit: wanted.credit,
+            is_cut_off: Arc::clone(&is_cut_off),
         };
         // Before it gets events: they would wait for that.
         let described =
@@ -146,7 +166,10 @@ impl Api {
             error => error,
         });
         // A leader that is cut off hears itself, and an idle group proposes nothing that could fail.
-        Ok(self.subscriptions.until_cut_off(explained.boxed()))
+        let guarded = self.subscriptions.until_cut_off(explained.boxed());
+        let note =
+            move |error: &ApiError| _ = is_cut_off.fetch_or(matches!(error, ApiError::NoQuorum), Relaxed);
+        Ok(guarded.inspect_err(note).boxed())
     }
 }
 

@@ -8,23 +8,27 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture};
 use prost::Message;
 use tidemark_proto::{ApiError, peer, v1};
 use tidemark_raft::{
     Leadership,
     peer::{PeerError, Stream},
 };
-use tokio::sync::watch;
+use tidemark_state_machine::command::FEATURE_LEVEL_FAILOVER;
+use tokio::sync::{oneshot, watch};
 
 use super::consume::first;
 use crate::{
     api::{Api, validate},
-    consumer_groups::{ConsumeStream, Requests},
+    consumer_groups::{ConsumeStream, Requests, SETTLES_WITHIN},
 };
 
 /// How long a forwarded consumer may take to begin.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a node that stops waits for the leader to end the streams of its consumers.
+const LEAVES_WITHIN: Duration = SETTLES_WITHIN.saturating_add(Duration::from_millis(250));
 
 /// A consumer that another node serves.
 struct Forwarded {
@@ -34,52 +38,119 @@ struct Forwarded {
     responses: Stream<Result<peer::ConsumeResponse, PeerError>>,
     /// The consumer has said that nothing more comes from it. Otherwise an end is one of the leader.
     is_done: Arc<AtomicBool>,
+    must_leave: BoxFuture<'static, ()>,
+    /// Gets a value if the cluster ends the stream, and is dropped if the consumer does.
+    cut_off: Option<oneshot::Sender<()>>,
+    _counted: watch::Receiver<()>,
+}
+
+impl Drop for Forwarded {
+    fn drop(&mut self) {
+        if self.cut_off.is_some() {
+            // The stream stays open until the leader has read `has_left`.
+            let rest = std::mem::replace(&mut self.responses, futures::stream::empty().boxed());
+            let drained = async { _ = tokio::time::timeout(OPEN_TIMEOUT, rest.count()).await };
+            self.api.environment.executor.spawn(Box::pin(drained));
+        }
+    }
+}
+
+/// The leader has accepted the stream. Until then the consumer's requests stay here, so that another leader can get them.
+pub(super) struct Opened {
+    forwarded: Forwarded,
+    hand_over: oneshot::Sender<Requests>,
+}
+
+impl Opened {
+    pub(super) fn serve(self, requests: Requests) -> ConsumeStream {
+        // If the stream has ended already, its responses say why.
+        let _ = self.hand_over.send(requests);
+        let responses = futures::stream::unfold(Some(self.forwarded), |forwarded| async {
+            let mut forwarded = forwarded?;
+            match forwarded.next().await {
+                Ok(Some(response)) => Some((Ok(response), Some(forwarded))),
+                Ok(None) => None,
+                Err(error) => {
+                    let _ = forwarded.cut_off.take()?.send(());
+                    Some((
+                        Err(if forwarded.api.reads.is_stopping() { ApiError::Stopping } else { error }),
+                        None,
+                    ))
+                }
+            }
+        });
+        responses.boxed()
+    }
 }
 
 impl Api {
+    /// Waits, on a node that stops, until the consumers that it forwards have settled their events.
+    pub(crate) async fn forwarded_consumers_left(&self) {
+        let _ = tokio::time::timeout(LEAVES_WITHIN, self.groups.forwarded.closed()).await;
+    }
+
     /// Lets `leader` serve a consumer of this node, as long as it leads.
     pub(super) async fn forward_consumer(
         self: &Arc<Self>,
         leader: u64,
         open: v1::ConsumeOpen,
-        requests: Requests,
-    ) -> Result<ConsumeStream, ApiError> {
+    ) -> Result<Opened, ApiError> {
         let members = self.raft.status().members;
         let member = members.iter().find(|member| member.node_id == leader);
         let peer = self.raft.consumer_peer(member.ok_or(ApiError::NotLeader { leader: None })?);
         let open = v1::ConsumeRequest { item: Some(v1::consume_request::Item::Open(open)) };
         let node_id = self.raft.identity().node_id;
-        let first = futures::stream::once(std::future::ready(open));
+        let encode = move |request: v1::ConsumeRequest| peer::ConsumeRequest {
+            node_id,
+            request: request.encode_to_vec().into(),
+            ..Default::default()
+        };
+        let reports_leaving = self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_FAILOVER;
+        let first = futures::stream::iter([peer::ConsumeRequest { reports_leaving, ..encode(open) }]);
+        let reads = Arc::clone(&self.reads);
+        let stopping = async move { reads.stopping().await }.boxed().shared();
+        let notice = stopping
+            .clone()
+            .map(|()| Some(Ok(peer::ConsumeRequest { is_stopping: true, ..Default::default() })));
         let is_done = Arc::<AtomicBool>::default();
         let done = Arc::clone(&is_done);
-        let rest = requests.map(Some).chain(futures::stream::once(std::future::ready(None)));
-        let rest = rest.scan((), move |(), request| {
+        let (hand_over, handed) = oneshot::channel::<Requests>();
+        let requests = futures::stream::once(handed).flat_map(futures::stream::iter).flatten().boxed();
+        let rest = requests.map_ok(encode).map(Some).chain(futures::stream::once(std::future::ready(None)));
+        let rest = futures::stream::select(rest, notice.into_stream()).scan((), move |(), request| {
             // One that breaks off has not said that it is done.
             done.fetch_or(request.is_none(), Relaxed);
             std::future::ready(request.and_then(Result::ok))
         });
-        let encoded = first
-            .chain(rest)
-            .map(move |request| peer::ConsumeRequest { node_id, request: request.encode_to_vec().into() });
+        let (cut_off, ended) = oneshot::channel();
+        let ended = ended.map(|sent| sent.is_ok()).shared();
+        let rest = rest.take_until(ended.clone());
+        let stalls = self.groups.stalls.clone();
+        let last = futures::stream::once(async move {
+            let has_left = reports_leaving && ended.now_or_never() != Some(true) && !stalls.is_recent();
+            has_left.then(|| peer::ConsumeRequest { has_left, ..Default::default() })
+        });
+        let rest = rest.chain(last.flat_map(futures::stream::iter));
         let mut leadership = self.raft.leadership();
         // A leader that is cut off never answers.
         let responses = tokio::select! {
             biased;
-            responses = peer.consume(encoded.boxed()) => responses.map_err(|error| lost(&error))?,
+            responses = peer.consume(first.chain(rest).boxed()) => responses.map_err(|error| lost(&error))?,
             _ = leadership.wait_for(|now| *now != Leadership::Following { leader }) => {
                 return Err(ApiError::NotLeader { leader: None });
             }
         };
-        let forwarded = Forwarded { api: Arc::clone(self), leader, leadership, responses, is_done };
-        let responses = futures::stream::unfold(Some(forwarded), |forwarded| async {
-            let mut forwarded = forwarded?;
-            match forwarded.next().await {
-                Ok(Some(response)) => Some((Ok(response), Some(forwarded))),
-                Ok(None) => None,
-                Err(error) => Some((Err(error), None)),
-            }
-        });
-        Ok(responses.boxed())
+        let forwarded = Forwarded {
+            api: Arc::clone(self),
+            leader,
+            leadership,
+            responses: responses.fuse().boxed(),
+            cut_off: Some(cut_off),
+            is_done,
+            must_leave: stopping.then(|()| tokio::time::sleep(LEAVES_WITHIN)).boxed(),
+            _counted: self.groups.forwarded.subscribe(),
+        };
+        Ok(Opened { forwarded, hand_over })
     }
 
     /// Serves a consumer of another node, which believes that this one leads.
@@ -109,15 +180,29 @@ impl Api {
         let opening = tokio::time::timeout_at(deadline, requests.next()).await;
         let opening = opening.ok().flatten().ok_or(ApiError::DeadlineExceeded)?;
         let node_id = opening.node_id;
-        let all = futures::stream::once(std::future::ready(opening)).chain(requests);
-        let mut requests =
-            all.map(|request| v1::ConsumeRequest::decode(request.request).map_err(|_| unreadable())).boxed();
+        let is_cut_off = Arc::new(AtomicBool::new(opening.reports_leaving));
+        let stays = Arc::clone(&is_cut_off);
+        let all = futures::stream::iter([opening]).chain(requests).take_while(move |request| {
+            stays.fetch_and(!request.has_left, Relaxed);
+            std::future::ready(!request.has_left)
+        });
+        let decode = |request: peer::ConsumeRequest| {
+            if request.is_stopping {
+                return Err(ApiError::Stopping);
+            }
+            v1::ConsumeRequest::decode(request.request).map_err(|_| unreadable())
+        };
+        let mut requests = all.map(decode).boxed();
         let open = first(&mut requests, deadline).await?;
         let wanted = validate::consumer(&open, &self.limits)?;
-        let Leadership::Ready { term } = *self.raft.leadership().borrow() else {
+        // Followers learn of a new leader before it is ready.
+        let mut leadership = self.raft.leadership();
+        let prepared = leadership.wait_for(|now| *now != Leadership::Preparing);
+        let _ = tokio::time::timeout_at(deadline, prepared).await;
+        let Leadership::Ready { term } = *leadership.borrow() else {
             return Err(ApiError::NotLeader { leader: None });
         };
-        self.consume_led(term, (wanted, open.change_query), requests, node_id, deadline).await
+        self.consume_led(term, (wanted, open.change_query), requests, (node_id, is_cut_off), deadline).await
     }
 }
 
@@ -128,7 +213,7 @@ impl Forwarded {
         let response = tokio::select! {
             response = self.responses.next() => response,
             _ = moved => return Err(ApiError::NotLeader { leader: None }),
-            () = self.api.reads.stopping() => return Err(ApiError::Stopping),
+            () = &mut self.must_leave => return Err(ApiError::Stopping),
         };
         let Some(response) = response else {
             let is_done = self.is_done.load(Relaxed);

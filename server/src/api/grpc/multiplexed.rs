@@ -15,7 +15,7 @@ use tonic::{Status, Streaming};
 use super::services::Answers;
 use crate::{
     access::{Admitted, Guarded, Pass},
-    api::Api,
+    api::{Api, intake::Intake},
 };
 
 /// With fewer threads, handing requests to other tasks costs more than it gains.
@@ -38,6 +38,7 @@ where
     pub(super) fn answer_each<A: Send + 'static, F: Future<Output = Result<A, Status>> + Send + 'static>(
         self,
         in_flight: usize,
+        intake: Option<Intake>,
         answer: impl Fn(Arc<Api>, &Pass, R) -> F + Send + Sync + 'static,
     ) -> Answers<A> {
         let (api, refused) =
@@ -60,7 +61,10 @@ where
             threads => Either::Right(spread(requests, (threads / 2).min(SPREAD_TASKS_MAX), answer)),
         };
         let end = stream::iter([broken]).filter_map(|broken| ready(broken.get().cloned().map(Err)));
-        answers.buffer_unordered(in_flight).chain(end).boxed()
+        match intake.filter(Intake::is_current) {
+            Some(intake) => intake.in_turns(answers).buffer_unordered(in_flight).chain(end).boxed(),
+            None => answers.buffer_unordered(in_flight).chain(end).boxed(),
+        }
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
 
 impl Admitted<'_, Api, Streaming<v1::GetEventsStreamRequest>> {
     pub(super) fn answers(self) -> Answers<v1::GetEventsStreamResponse> {
-        self.answer_each(READ_STREAM_IN_FLIGHT, |api, pass, request| {
+        self.answer_each(READ_STREAM_IN_FLIGHT, None, |api, pass, request| {
             let (pass, request_id) = (pass.clone(), request.request_id);
             let deadline = api.deadline(multiplexed::timeout(request.timeout_ms).map(answer_within));
             // Neither keeps a large request while the read waits.

@@ -17,7 +17,8 @@ const SAVES_IN_FLIGHT: usize = 4_096;
 
 impl Admitted<'_, Api, Streaming<v1::SaveEventsStreamRequest>> {
     pub(super) fn answers(self, refusals: Refusals) -> Answers<v1::SaveEventsStreamResponse> {
-        self.answer_each(SAVES_IN_FLIGHT, move |api, pass, request| {
+        let intake = self.api.intake.get().cloned();
+        self.answer_each(SAVES_IN_FLIGHT, intake, move |api, pass, request| {
             let need = request.need();
             let doubted = (!pass.allows_at_once(&need)).then(|| Box::new((pass.clone(), need.into_owned())));
             let v1::SaveEventsStreamRequest { request_id, save, timeout_ms } = request;

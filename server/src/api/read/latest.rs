@@ -24,6 +24,8 @@ use crate::{
 struct Search {
     boundary: String,
     level: ReadLevel,
+    /// Of a short search that gives all matches at once. Clients join pages, and keep the view token of only one.
+    brief_level: ReadLevel,
     asked: Vec<PreparedQuery>,
     from_index: usize,
     size: PageSize,
@@ -49,7 +51,9 @@ impl Api {
             if let Some(response) = self.search_briefly(&search, deadline).await? {
                 return Ok(response);
             }
-            level = level.reached();
+            if !search.is_optimistic() {
+                level = level.reached();
+            }
         }
         let (own, budgets) = (Arc::clone(&search), self.reads.read_budgets());
         let found = self.reads.read(&search.boundary, level, deadline, move |snapshot, boundary| {
@@ -91,9 +95,11 @@ impl Api {
     fn check_latest(&self, request: &v1::GetLatestByCriteriaRequest) -> Result<Arc<Search>, ApiError> {
         let valid = validate::get_latest(request, &self.limits)?;
         let until = validate::until_position(request.until_position.as_ref())?;
+        let level = self.reads.relaxed(valid.level, request.consistency);
         Ok(Arc::new(Search {
             boundary: valid.boundary,
-            level: self.reads.relaxed(valid.level, request.consistency),
+            level,
+            brief_level: self.reads.optimistic(level, request.consistency),
             asked: valid.queries.into_iter().map(|query| PreparedQuery::new(query).until(until)).collect(),
             from_index: request.from_index as usize,
             size: self.page_size(request.count),
@@ -108,16 +114,22 @@ impl Api {
         let own = Arc::clone(search);
         let found = self.reads.read_short(
             &search.boundary,
-            search.level,
+            search.brief_level,
             deadline,
             move |snapshot, boundary, budget| own.run(snapshot, boundary, budget, PAGE_BYTES_MAX),
         );
         let (found, state) = found.await?;
-        Ok(found.ok().map(|found| v1::GetLatestByCriteriaResponse { read_state: Some(state), ..found }))
+        let found =
+            found.ok().filter(|found| !search.is_optimistic() || found.results.len() == search.asked.len());
+        Ok(found.map(|found| v1::GetLatestByCriteriaResponse { read_state: Some(state), ..found }))
     }
 }
 
 impl Search {
+    fn is_optimistic(&self) -> bool {
+        self.brief_level != self.level
+    }
+
     /// Also searches the criteria of other pages, for the context. All matches together may have `room` bytes.
     fn run(
         &self,

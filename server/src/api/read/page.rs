@@ -26,7 +26,8 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::GetEventsResponse, ApiError> {
         let read = validate::get_events(&request, &self.limits)?;
-        let (size, level) = (self.page_size(read.count), self.reads.relaxed(read.level, request.consistency));
+        let (size, level) =
+            (self.page_size(read.count), self.reads.optimistic(read.level, request.consistency));
         let request = read.page_request(size.bytes);
         let asked = read.query.map(PreparedQuery::new);
         let (beginnings, budget) = (self.reads.first_visible(), self.reads.read_budgets());

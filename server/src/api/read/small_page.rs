@@ -22,7 +22,7 @@ impl Api {
         deadline: Instant,
     ) -> Result<Option<v1::EventPage>, ApiError> {
         let read = validate::get_events(&request, &self.limits)?;
-        let level = self.reads.relaxed(read.level, request.consistency);
+        let level = self.reads.optimistic(read.level, request.consistency);
         // Half of the limit, so that `get_events` would not have cut the page either.
         let bytes_max = PAGE_BYTES_MAX.min(self.page_size(read.count).bytes / 2);
         let request = read.page_request(bytes_max);

@@ -253,11 +253,13 @@ fn direction(direction: i32) -> Result<Direction, ApiError> {
 
 pub(crate) fn level(consistency: Option<&v1::ReadConsistency>) -> Result<ReadLevel, ApiError> {
     match consistency.and_then(|consistency| consistency.level.as_ref()) {
-        // `StateReader::relaxed` spares the second its barrier where it can.
+        // `StateReader::relaxed` and `StateReader::optimistic` skip the barrier where they can.
         None
-        | Some(v1::read_consistency::Level::Linearizable(_) | v1::read_consistency::Level::AsFreshAs(_)) => {
-            Ok(ReadLevel::Linearizable)
-        }
+        | Some(
+            v1::read_consistency::Level::Linearizable(_)
+            | v1::read_consistency::Level::AsFreshAs(_)
+            | v1::read_consistency::Level::Optimistic(_),
+        ) => Ok(ReadLevel::Linearizable),
         Some(v1::read_consistency::Level::Local(_)) => Ok(ReadLevel::Local),
         Some(v1::read_consistency::Level::AtLeast(position)) => {
             let position = position_from_message(position);

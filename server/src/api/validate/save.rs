@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use prost::Message;
 use tidemark_proto::{ApiError, record, v1};
-use tidemark_state_machine::WriteContext;
+use tidemark_state_machine::{WriteContext, context::position_to_record};
 use tidemark_storage::BoundaryHash;
 
 use super::{
@@ -11,8 +11,9 @@ use super::{
     event,
     field::{Field, boundary_name, size},
     query::{self, Queries},
+    read::is_place,
 };
-use crate::{api::json::Checker, config::limits::Limits};
+use crate::{api::json::Checker, config::limits::Limits, convert::position_from_message};
 
 /// Bytes of a stored event beside the texts and payloads of the request: tags, lengths, the index and an event id that
 /// is made. Only a guess at the size of a buffer that grows.
@@ -66,6 +67,7 @@ pub(crate) fn save_with_context(
         key_hash: idempotency_key_hash(&request.idempotency_key),
         request_digest: request_digest(&request),
     });
+    let basis = request.basis.map(|given| basis(given, context.is_some())).transpose()?;
     let v1::SaveEventsRequest { boundary, events, tracking, .. } = request;
     let (boundary, mut events) = encode(boundary, events, new_event_id);
     let count = events.len();
@@ -74,6 +76,7 @@ pub(crate) fn save_with_context(
         events[index].fire_if = fire_if;
     }
     let request = record::AppendRequest {
+        basis,
         fence: None,
         verifier: Default::default(),
         boundary_hash: BoundaryHash::of(&boundary).0,
@@ -88,6 +91,22 @@ pub(crate) fn save_with_context(
     let bytes = request.encoded_len();
     size("max_save_bytes", bytes as u64, limits.max_save_bytes)?;
     Ok((ValidSave { boundary, request, bytes, events: count, observation_indexes, conditional }, context))
+}
+
+/// It has the client's token in place of the edition.
+fn basis(given: v1::Basis, has_conditions: bool) -> Result<record::Basis, ApiError> {
+    if !has_conditions {
+        return Err(Field::Request("basis").invalid("needs at least one condition in consistency"));
+    }
+    let first = given.first_position.as_ref().map(position_from_message);
+    if first.is_some_and(|first| !is_place(first)) {
+        return Err(Field::Request("basis.first_position").invalid("both parts must be at least 0"));
+    }
+    Ok(record::Basis {
+        edition: given.view_token,
+        first: first.map(position_to_record),
+        expires_at_ms: given.expires_at_ms,
+    })
 }
 
 fn check(request: &v1::SaveEventsRequest, limits: &Limits) -> Result<(), ApiError> {

@@ -33,6 +33,12 @@ impl DeliveryTracker {
         advances
     }
 
+    /// By how many event ids the floor lags, if nothing after it concerns the group.
+    pub(in crate::consumer_groups) fn idle_lag(&self) -> Option<u64> {
+        let lag = self.cursor.prepare_position.abs_diff(self.floor.prepare_position);
+        (self.open.is_empty() && self.settled.is_empty()).then_some(lag)
+    }
+
     /// How far nothing is open after `position`. Events that wait are known ahead of the cursor, but not what lies
     /// between.
     fn end_behind(&self, position: Position) -> Position {

@@ -15,6 +15,7 @@ use super::{Dispatcher, PAUSE, WATCHDOG, settling::Queued};
 use crate::{
     consumer_groups::{
         deliveries::{ConsumerId, Key},
+        doubts::is_of_term,
         fetch::{self, Body, CANDIDATES_MAX, FetchResult, fetch},
         turns::Turns,
     },
@@ -25,13 +26,13 @@ use crate::{
 pub(in crate::consumer_groups) const SENDS_FOR: Duration = Duration::from_secs(1);
 
 /// How long a barrier may take, each time.
-const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(in crate::consumer_groups) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The replicated clock follows that of the leader: an event that should have expired is checked again after this
 /// pause.
 const CHECK_PAUSE_MS: u64 = 250;
 
-/// Below feature level 10 the tracker cannot skip events, and the search stops at this number of open ones.
+/// The search stops at this number of open events among doubtful ones, and below feature level 10, where the tracker cannot skip any.
 const OPEN_MAX: usize = 20_000;
 
 pub(super) struct Fetched {
@@ -39,16 +40,13 @@ pub(super) struct Fetched {
     sends_until: Option<Instant>,
     /// It searched after this position for skipped events, not after the cursor.
     refill_after: Option<Position>,
-    /// Nothing: the barrier failed.
+    /// It searched after the cursor; whether an idle floor is to follow.
+    moves_floor: Option<bool>,
+    /// Nothing: the barrier failed, or another node leads.
     found: Option<Result<Option<FetchResult>, Fault>>,
 }
 
 impl Dispatcher {
-    /// Whether events can be sent at all.
-    pub(super) fn is_open(&self) -> bool {
-        self.is_complete && self.clock.now_ms() >= self.quiet_until_ms
-    }
-
     pub(super) fn read_retries_soon(&mut self) {
         self.read_retries_at.get_or_insert_with(|| Instant::now() + PAUSE);
     }
@@ -58,7 +56,7 @@ impl Dispatcher {
         if self.fetch.is_some() || now < self.fetch_not_before {
             return;
         }
-        let is_late = now >= self.fetched_at + WATCHDOG;
+        let is_late = now >= self.watchdog_at;
         let wanted = self.wanted();
         let with_retries = self.read_retries_at.is_some_and(|at| at <= now);
         let counts = self.must_count && self.settle.is_none() && self.queue.is_empty();
@@ -66,7 +64,12 @@ impl Dispatcher {
         if skips {
             self.tracker.allow_skipping();
         }
-        let has_room = self.tracker.fresh() < CANDIDATES_MAX && (skips || self.tracker.open() < OPEN_MAX);
+        let (seeks_doubtful, is_small) = (self.seeks_doubtful(), self.tracker.open() < OPEN_MAX);
+        let has_room = if seeks_doubtful {
+            is_small
+        } else {
+            self.tracker.fresh() < CANDIDATES_MAX && (skips || is_small)
+        };
         let may_search =
             self.is_complete && has_room && (!self.consumers.is_empty() || self.catches_up || is_late);
         let refill_after = may_search.then(|| self.tracker.refill_after()).flatten();
@@ -75,14 +78,22 @@ impl Dispatcher {
         if wanted.is_empty() && !searches && !with_retries && !counts && !is_late {
             return;
         }
-        if searches && refill_after.is_none() {
+        let moves_floor =
+            (searches && refill_after.is_none()).then_some(is_late || self.catches_up || self.is_behind);
+        if moves_floor.is_some() {
             self.must_search = false;
             self.listener.take();
         }
         if with_retries {
             self.read_retries_at = None;
         }
-        self.fetched_at = now;
+        if is_late {
+            // The groups of a boundary share the moment, and so a barrier and an entry.
+            let time_ms = self.shared.environment.clock.monotonic().as_millis()
+                + u128::from(self.group.life.boundary.0);
+            self.watchdog_at =
+                now + WATCHDOG - Duration::from_millis((time_ms % WATCHDOG.as_millis()) as u64);
+        }
         self.tracker.begin_fetch();
         let request = fetch::FetchRequest {
             life: self.group.life.clone(),
@@ -92,9 +103,11 @@ impl Dispatcher {
             after: searches.then(|| refill_after.unwrap_or(self.tracker.cursor())),
             wanted,
             with_retries,
+            with_losses: seeks_doubtful,
         };
         let sends_until = self.sends_until.filter(|until| now + SENDS_FOR / 2 < *until);
-        let (raft, environment) = (self.shared.raft.clone(), self.shared.environment.clone());
+        let (raft, environment, term) =
+            (self.shared.raft.clone(), self.shared.environment.clone(), self.term);
         self.fetch = Some(Box::pin(async move {
             let sends_until = match sends_until {
                 Some(until) => until,
@@ -103,13 +116,21 @@ impl Dispatcher {
                     Ok(()) => now + SENDS_FOR,
                     Err(error) => {
                         tracing::debug!(%error, "cannot confirm the leadership to consumers");
-                        return Fetched { sends_until: None, refill_after, found: None };
+                        return Fetched { sends_until: None, refill_after, moves_floor, found: None };
                     }
                 },
             };
             let (db, clock) = (raft.database(), Arc::clone(&environment.clock));
-            let found = environment.blocking(move || fetch(&*db.snapshot()?, &request, &clock)).await;
-            Fetched { sends_until: Some(sends_until), refill_after, found: Some(found) }
+            let found = environment.blocking(move || {
+                let snapshot = db.snapshot()?;
+                is_of_term(&*snapshot, term)?.then(|| fetch(&*snapshot, &request, &clock)).transpose()
+            });
+            Fetched {
+                sends_until: Some(sends_until),
+                refill_after,
+                moves_floor,
+                found: found.await.transpose(),
+            }
         }));
     }
 
@@ -135,7 +156,7 @@ impl Dispatcher {
 
     pub(super) fn fetched(&mut self, fetched: Fetched) -> Result<(), ApiError> {
         self.sends_until = fetched.sends_until;
-        let found = match fetched.found {
+        let mut found = match fetched.found {
             Some(Ok(Some(found))) => found,
             Some(Ok(None)) => return Err(self.gone()),
             Some(Err(fault)) => return Err(errors::fault(&fault)),
@@ -146,6 +167,17 @@ impl Dispatcher {
                 return Ok(());
             }
         };
+        if found.may_have_lost {
+            self.note_loss();
+        }
+        if let Some(moves_floor) = fetched.moves_floor {
+            self.is_behind = found.more;
+            self.is_floor_due |= moves_floor;
+            self.may_advance |= moves_floor;
+            if let Some(awaited) = found.awaited.take() {
+                self.listener.narrow(awaited);
+            }
+        }
         if let Some(retries) = &found.retries {
             let is_by_key = self.group.definition.ordering != Ordering::Unordered;
             for retry in retries {
@@ -179,6 +211,7 @@ impl Dispatcher {
         }
         for position in &found.open {
             self.tracker.found(*position, key(position));
+            self.hold_back(*position, true);
         }
         if !found.open.is_empty() || !found.passed.is_empty() || found.cursor > self.tracker.cursor() {
             self.tracker.fetched_to(found.cursor, found.passed.iter().copied());
@@ -192,11 +225,12 @@ impl Dispatcher {
         for (position, body) in bodies {
             if let Some(retry) = self.unordered.remove(position) {
                 self.tracker.waits(&retry, body.as_ref().and_then(|body| body.key));
+                self.hold_back(*position, body.is_some());
             }
             let expires_at_ms = body.as_ref().map_or(Some(soon_ms), |body| body.expires_at_ms);
             self.tracker.check_at(*position, expires_at_ms.map(|at_ms| at_ms.max(soon_ms)));
             self.may_advance |= body.is_none();
-            if body.is_none() && self.tracker.gone(*position) {
+            if body.is_none() && !self.doubts_all() && self.tracker.gone(*position) {
                 let settlement = Settlement { position: *position, verdict: Verdict::Ack };
                 self.queue.push_back(Queued { settlement, decides: true, asked_by: None });
             }

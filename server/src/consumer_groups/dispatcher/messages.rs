@@ -4,9 +4,12 @@ use std::sync::Arc;
 
 use tidemark_proto::v1;
 use tidemark_storage::Position;
-use tokio::sync::{mpsc, oneshot};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::Instant,
+};
 
-use crate::consumer_groups::{deliveries::ConsumerId, delivery_tags::DeliveryTags};
+use crate::consumer_groups::{deliveries::ConsumerId, delivery_tags::DeliveryTags, handover::Holding};
 
 /// Credit that a consumer can have.
 pub(super) const CREDIT_MAX: u32 = 1_000_000;
@@ -19,8 +22,12 @@ pub(in crate::consumer_groups) enum Message {
     Credit(ConsumerId, u32),
     /// A consumer's verdict on some deliveries.
     Settle(ConsumerId, ClaimedDeliveries),
-    /// A consumer is gone.
-    Leave(ConsumerId),
+    /// The stream of a consumer has ended: by a failure in the cluster, if it `is_cut_off`.
+    Leave { id: ConsumerId, is_cut_off: bool },
+    /// The node of a consumer stops.
+    Recall(ConsumerId),
+    /// The leader has stopped delivering, and asks what consumers hold after their settlements.
+    HandOver(oneshot::Sender<Holding>),
     /// The group is to look for open events even if it has no consumer.
     Search,
     /// What the group does at the moment.
@@ -38,6 +45,8 @@ pub(in crate::consumer_groups) struct Consumer {
     pub(in crate::consumer_groups) conduct: Conduct,
     /// It has spoken lately, and counts as working until then even without credit or events.
     pub(in crate::consumer_groups) active_until_ms: u64,
+    /// It gets no more events, and its stream ends at this time at the latest.
+    pub(in crate::consumer_groups) leaves_at: Option<Instant>,
 }
 
 /// What a consumer did last.
@@ -52,7 +61,7 @@ pub(in crate::consumer_groups) enum Conduct {
 
 impl Consumer {
     pub(in crate::consumer_groups) fn can_take(&self) -> bool {
-        self.credit > 0 && self.deliveries.capacity() > 0
+        self.credit > 0 && self.deliveries.capacity() > 0 && self.leaves_at.is_none()
     }
 }
 

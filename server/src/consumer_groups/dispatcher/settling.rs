@@ -5,26 +5,24 @@ use std::time::Duration;
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     FloorOutcome, GroupSettled, SettleOutcome, SettleRejection,
-    command::{AdvanceFloors, FloorAdvance, GroupSettlements, Settlement, Verdict},
+    command::{FloorAdvance, GroupSettlements, Settlement, Verdict},
     consumer_group::definition::BACKOFF_MS_MAX,
 };
 use tidemark_storage::Position;
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{ClaimedDeliveries, ConsumerVerdict, Dispatcher, Late};
-use crate::{
-    consumer_groups::{
-        deliveries::{Advance, ConsumerId, Ruling},
-        settler::SETTLEMENTS_MAX,
-    },
-    write_path::{GroupAnswer, GroupRequest, UnstampedCommand, WriteAnswer, WriteRequest},
+use super::{ClaimedDeliveries, ConsumerVerdict, Dispatcher, Late, Shared};
+use crate::consumer_groups::{
+    deliveries::{Advance, ConsumerId, Ruling},
+    idle_floors::propose,
+    settler::SETTLEMENTS_MAX,
 };
 
 /// Between two advances of a floor: what is settled in between goes with the next one.
 const ADVANCE_PAUSE: Duration = Duration::from_millis(250);
 
-/// How long an advance may take; another one follows anyway.
-const ADVANCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// An idle group that has searched past this many event ids moves its floor early, because its backlog is counted from there.
+const IDLE_LAG_MAX: u64 = 1_000;
 
 /// A settlement on its way into the log.
 pub(super) struct Queued {
@@ -175,7 +173,11 @@ impl Dispatcher {
             return;
         }
         let advances = self.tracker.advances();
-        if advances.is_empty() {
+        let (idle_lag, is_due) = (self.tracker.idle_lag(), std::mem::take(&mut self.is_floor_due));
+        if advances.is_empty()
+            || self.doubts_all()
+            || !is_due && idle_lag.is_some_and(|lag| lag < IDLE_LAG_MAX)
+        {
             self.may_advance = false;
             return;
         }
@@ -184,16 +186,14 @@ impl Dispatcher {
             after: advance.after,
             to: advance.to,
         };
-        let command = AdvanceFloors { time_ms: 0, advances: advances.iter().map(of_group).collect() };
-        let work = GroupRequest::Advance { term: self.term, advance: command };
-        let work = work.within(vec![self.incarnation; advances.len()], &self.shared.raft);
-        let work = WriteRequest::Single(UnstampedCommand::Group(work));
-        let write_path = self.shared.write_path.clone();
+        let mut named = Vec::from_iter(advances.iter().map(|advance| (of_group(advance), self.incarnation)));
+        let (Shared { raft, write_path, idle_floors, .. }, term) = (self.shared.clone(), self.term);
         self.advance = Some(Box::pin(async move {
-            match write_path.submit(work, Instant::now() + ADVANCE_TIMEOUT).await {
-                Ok(WriteAnswer::Group(GroupAnswer::Advanced(outcomes))) => (advances, Some(outcomes)),
-                Ok(_) | Err(_) => (advances, None),
-            }
+            let outcomes = match idle_lag {
+                Some(_) => idle_floors.advance(term, named.remove(0)).await.map(|outcome| vec![outcome]),
+                None => propose(&raft, &write_path, term, named).await,
+            };
+            (advances, outcomes)
         }));
     }
 

@@ -126,6 +126,7 @@ fn what_lies_below_the_floor_is_not_open_whatever_floor_was_known() {
         after: Some(Position::START),
         wanted: Vec::new(),
         with_retries: false,
+        with_losses: false,
     };
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
     let open = |replica: &Replica| {

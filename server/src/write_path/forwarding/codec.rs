@@ -153,7 +153,7 @@ fn decode_group_change(change: record::ChangeGroups) -> Result<GroupRequest, Mal
             Ok(GroupRequest::Change { term: None, change })
         }
         // Only the leader that delivered knows these.
-        GroupChange::Settle(_) | GroupChange::Advance(_) => Err(Malformed::Group),
+        GroupChange::Settle(_) | GroupChange::Advance(_) | GroupChange::HandOver(_) => Err(Malformed::Group),
     }
 }
 

@@ -15,6 +15,8 @@ use tidemark_state_machine::{
 use tidemark_storage::Read;
 use tokio::time::Instant;
 
+use crate::scan_budget::{SHORT_SEARCH_KEYS, ScanBudget};
+
 /// A check is costly above this part of its budget.
 const COSTLY_PERCENT: u64 = 10;
 
@@ -59,9 +61,49 @@ impl CostlyConditions {
             spent.iter().filter(is_costly).map(|(used, allowed)| used.saturating_mul(100) / allowed.max(&1));
         let Some(budget_percent) = percents.max().map(|percent| percent.min(100) as u32) else { return };
         self.checks.fetch_add(1, Ordering::Relaxed);
-        let Some((boundary, fields)) = lacking_fields(view, request) else { return };
+        let Some(key) = lacking_fields(view, request) else { return };
+        let what =
+            "a condition uses more than a tenth of its scan budget and will be refused as the boundary grows";
+        self.remember(key, request, budget_percent, what, now);
+    }
+
+    /// Notes a joint check of conditional events. No caller sees how long that takes, so a missing index is named early.
+    pub(crate) fn note_due(
+        &self,
+        view: &(impl Read + ?Sized),
+        requests: &[AppendRequest],
+        budget: &ScanBudget,
+        now: Instant,
+    ) {
+        let budget_percent = budget.used_percent();
+        let is_costly = u64::from(budget_percent) > COSTLY_PERCENT;
+        self.checks.fetch_add(is_costly.into(), Ordering::Relaxed);
+        for request in
+            requests.iter().take(KINDS_MAX).filter(|_| is_costly || budget.keys() > SHORT_SEARCH_KEYS)
+        {
+            let is_to_blame =
+                |(_, fields): &(_, Vec<_>)| !fields.is_empty() || is_costly && requests.len() == 1;
+            if let Some(key) = lacking_fields(view, request).filter(is_to_blame) {
+                self.remember(
+                    key,
+                    request,
+                    budget_percent,
+                    "a fire_if needs a long search, which delays its event",
+                    now,
+                );
+            }
+        }
+    }
+
+    fn remember(
+        &self,
+        key: (String, Vec<String>),
+        request: &AppendRequest,
+        budget_percent: u32,
+        what: &str,
+        now: Instant,
+    ) {
         let mut kinds = self.kinds.lock();
-        let key = (boundary, fields);
         let logged_at =
             kinds.remove(&key).and_then(|kind| kind.logged_at).filter(|at| now - *at < LOGGED_EVERY);
         kinds.retain(|_, kind| now - kind.checked_at < REMEMBERED_FOR);
@@ -74,12 +116,7 @@ impl CostlyConditions {
             } else {
                 "create an index on its fields"
             };
-            tracing::warn!(
-                boundary = key.0,
-                fields = key.1.join(", "),
-                budget_percent,
-                "a condition uses more than a tenth of its scan budget and will be refused as the boundary grows: {advice}"
-            );
+            tracing::warn!(boundary = key.0, fields = key.1.join(", "), budget_percent, "{what}: {advice}");
         }
         let request = AppendRequest { events: Vec::new(), ..request.clone() };
         kinds.insert(

@@ -14,6 +14,7 @@ use tidemark_state_machine::{
     index::unfinished_index,
     read::{self, HistoryCheck, HistoryView, RowBudget, check_history},
 };
+use tidemark_storage::Snapshot;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::{Options, costly::CostlyConditions};
@@ -117,6 +118,18 @@ impl Lanes {
             (logged(found), limit)
         };
         Ok(self.environment.blocking(job).await)
+    }
+
+    /// Runs `search` in its turn on the long lane, with the budget of one check. `None`: the database cannot be read.
+    pub(in crate::write_path) async fn search_long<T: Send + 'static>(
+        &self,
+        search: impl FnOnce(&dyn Snapshot, &mut ScanBudget) -> Result<T, Fault> + Send + 'static,
+    ) -> Option<T> {
+        let _permit = self.long.acquire().await.ok()?;
+        let (db, clock) = (self.raft.database(), Arc::clone(&self.environment.clock));
+        let Options { scan_keys, scan_ms, .. } = self.options;
+        let job = move || search(&*db.snapshot()?, &mut ScanBudget::new(clock, scan_keys, scan_ms));
+        logged(self.environment.blocking(job).await)
     }
 
     /// The index that is being built for the observation `index`, if there is one.

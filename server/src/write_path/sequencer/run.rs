@@ -343,7 +343,12 @@ impl SequencerTask {
             );
         }
         tracing::info!(term, next_event_id = next_id.get(), "leading");
-        self.leading.send_replace(Some(ActiveLeadership { term, clock: clock.clone(), may_remove }));
+        self.leading.send_replace(Some(ActiveLeadership {
+            term,
+            clock: clock.clone(),
+            began_with: progress,
+            may_remove,
+        }));
         self.stamp = Some(Stamp { term, next_id, clock });
         (self.beginning, self.pause_until) = (None, None);
         self.is_fresh = true;

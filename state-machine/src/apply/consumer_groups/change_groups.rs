@@ -1,5 +1,7 @@
 //! Applies a change of consumer groups in the incarnations that it names.
 
+use tidemark_storage::tables;
+
 use super::{advance_floors, delete_group, purge_parked, replay_parked, settle, update_group};
 use crate::{
     command::{ChangeGroups, GroupChange},
@@ -17,5 +19,14 @@ pub(crate) fn apply(state: &mut State<'_>, command: &ChangeGroups) -> Result<Out
         GroupChange::Replay(range) => replay_parked::apply(state, range, only),
         GroupChange::Purge(range) => purge_parked::apply(state, range, only),
         GroupChange::Update(update) => update_group::apply(state, update, only),
+        GroupChange::HandOver(handover) => {
+            state.advance_clock(handover.time_ms)?;
+            if handover.row.is_empty() {
+                state.overlay.delete(tables::handover_key());
+            } else {
+                state.overlay.put(tables::handover_key(), handover.row.to_vec());
+            }
+            Ok(Outcome::Settle(Vec::new()))
+        }
     }
 }

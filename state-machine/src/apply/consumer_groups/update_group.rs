@@ -30,6 +30,7 @@ pub(crate) fn apply(
     if let Err(error) = definition.check() {
         return rejected(GroupRejection::Definition(error));
     }
+    let frontier = Position::new(boundary.clock_bucket(now_ms), state.cache.last_id);
     if let Some(position) = update.rewind_to {
         let places = GroupPlaces::load(&mut state.overlay, &group)?;
         if boundary.has_gap_after(position) {
@@ -41,12 +42,18 @@ pub(crate) fn apply(
         }
         places.rewind(position)?;
     } else if let Some(position) = update.skip_to {
-        let frontier = Position::new(boundary.clock_bucket(now_ms), state.cache.last_id);
         let places = GroupPlaces::load(&mut state.overlay, &group)?;
         if position > frontier {
             return rejected(GroupRejection::Beyond { frontier });
         }
         places.skip(position, SKIPPED_RANGES_MAX)?;
+    }
+    if update.changes_query || update.skip_to.or(update.rewind_to).is_some() {
+        let next = Position { prepare_position: frontier.prepare_position.saturating_add(1), ..frontier };
+        state.note_loss(&group, next)?;
+    }
+    if definition.ack_timeout_ms < group.definition.ack_timeout_ms {
+        state.note_lowered_timeout(&group, now_ms)?;
     }
     if definition != group.definition {
         let before = std::mem::replace(&mut group.definition, definition);

@@ -39,6 +39,8 @@ pub(super) struct Open {
 pub(super) struct Holds {
     /// Messages from the first one to the second one are dropped.
     pub(super) cuts: Vec<(u64, u64)>,
+    /// The connections between a follower and its leader are reset and refused.
+    pub(super) rejected: Vec<(u64, u64)>,
     pub(super) down: Vec<u64>,
     pub(super) paused: Option<u64>,
     /// A node, and by how many milliseconds its clock is ahead.
@@ -64,6 +66,7 @@ impl FaultInjector {
         }
         let Open { nemesis, what, began, is_alone, holds } = open;
         self.mend(&holds.cuts)?;
+        holds.rejected.iter().try_for_each(|(follower, leader)| self.hosts().accept(*follower, *leader))?;
         if let Some(pid) = holds.paused.filter(|id| !self.is_paused(*id)).and_then(|id| cluster.pid(id)) {
             signal(pid, Signal::Continue)?;
         }

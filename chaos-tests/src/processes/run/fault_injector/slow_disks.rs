@@ -31,7 +31,7 @@ impl FaultInjector {
         Ok(())
     }
 
-    async fn term(&self) -> Result<u64, Error> {
+    pub(super) async fn term(&self) -> Result<u64, Error> {
         Ok(self.client.cluster_info().await?.term)
     }
 }

@@ -89,7 +89,16 @@ impl SequencerTask {
     fn is_worth_an_entry(&self) -> bool {
         !self.commands.is_empty()
             || self.waits_for_checks_until().is_none()
-                && (self.saves_in_flight <= FEW_SAVES || self.appends.len() >= self.saves_in_flight)
+                && (self.saves_in_flight <= FEW_SAVES
+                    || self.appends.len() >= self.saves_in_flight
+                    || self.is_second_half())
+    }
+
+    /// A single node takes saves in two halves, which are rarely equal. The second is synced while the first is applied.
+    fn is_second_half(&self) -> bool {
+        self.in_flight.len() == 1
+            && self.appends.len() >= (self.saves_in_flight / 2).max(2 * FEW_SAVES)
+            && self.raft.clocks().is_alone()
     }
 
     /// Saves come out of their checks one after another: while more are being checked than are queued, those wait a moment

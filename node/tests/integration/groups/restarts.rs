@@ -1,0 +1,64 @@
+//! Ordered groups while nodes stop in order.
+
+use tidemark_state_machine::command::FEATURE_LEVEL_FAILOVER;
+
+use super::*;
+
+async fn ordered(size: u64, level: u32, ack_timeout_ms: u64) -> (Cluster, Client) {
+    let cluster = Cluster::start(size, |config| config.cluster.feature_level = Some(level.into())).await;
+    let client = cluster.client(0).await;
+    create(&client, boundary("orders")).await;
+    wait_until("the members agree", async || {
+        client.cluster_info().await.is_ok_and(|info| info.feature_level == level)
+    })
+    .await;
+    let definition = v1::GroupDefinition {
+        ordered_by: "customer".to_owned(),
+        ack_timeout_ms,
+        max_in_flight: 1,
+        ..billing()
+    };
+    create_group(&mut groups(&cluster, 0).await, definition).await;
+    (cluster, client)
+}
+
+/// The whole group waited for its timeout after the leader's stop. After a follower's, the value in progress went to another consumer.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_value_in_progress_waits_after_a_stop() {
+    for (size, after_leader) in [(1, 0), (3, 0), (3, 1)] {
+        let (mut cluster, client) = ordered(size, FEATURE_LEVEL_FAILOVER, 3_600_000).await;
+        save(&client, [0, 3, 1]).await;
+        let stopped = (cluster.leader().await + after_leader) % 3;
+        let mut first = of_any(&cluster, &[stopped], &open(1)).await;
+        assert_eq!(number(&first.delivery().await.expect("delivered")), 0);
+        cluster.stop_node(stopped).await;
+        cluster.start_node(stopped).await;
+        let mut second = of_any(&cluster, &[stopped], &open(9)).await;
+        assert_eq!(number(&second.delivery().await.expect("delivered")), 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn beside_earlier_releases_new_values_wait_too() {
+    let (mut cluster, client) = ordered(1, FEATURE_LEVEL_FAILOVER - 1, 500).await;
+    of_any(&cluster, &[0], &open(1)).await;
+    cluster.stop_node(0).await;
+    let since = std::time::Instant::now();
+    cluster.start_node(0).await;
+    save(&client, [0]).await;
+    of_any(&cluster, &[0], &open(1)).await.delivery().await.expect("delivered");
+    assert!(since.elapsed() >= Duration::from_millis(1_500));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_that_disconnects_from_a_follower_frees_its_value_at_once() {
+    let (cluster, client) = ordered(3, FEATURE_LEVEL_FAILOVER, 20_000).await;
+    save(&client, [0]).await;
+    let (follower, since) = ((cluster.leader().await + 1) % 3, std::time::Instant::now());
+    for attempt in 1..=3 {
+        let mut consumer = of_any(&cluster, &[follower], &open(1)).await;
+        assert_eq!(consumer.delivery().await.expect("delivered").attempt, attempt);
+    }
+    // After a stall of the machine, one of them waits for the timeout.
+    assert!(since.elapsed() < Duration::from_secs(39));
+}
