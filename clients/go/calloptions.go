@@ -9,8 +9,8 @@ import (
 // SaveOption configures [Client.Save]: [Observe], or a [WriteOption].
 type SaveOption interface{ applyToSave(*saveSettings) }
 
-// DecideOption configures [Client.Decide] and [Client.Execute]: [Fingerprint], [MaxAttempts], [MaxEvents], or a
-// [WriteOption].
+// DecideOption configures [Client.Decide] and [Client.Execute]: [Fingerprint], [MaxAttempts], [MaxEvents],
+// [Optimistic], or a [WriteOption].
 type DecideOption interface{ applyToDecision(*decideSettings) }
 
 // WriteOption is both a [SaveOption] and a [DecideOption].
@@ -24,6 +24,7 @@ type saveSettings struct {
 	tracking     *v1.Tracking
 	key          string
 	fingerprint  string
+	basis        *v1.Basis
 	isOfDecision bool
 	err          error
 }
@@ -31,6 +32,7 @@ type saveSettings struct {
 type decideSettings struct {
 	saveSettings
 	maxAttempts, maxEvents int
+	isOptimistic           bool
 }
 
 type observeOption []Observation
@@ -81,6 +83,13 @@ func MaxAttempts(n int) DecideOption {
 // MaxEvents limits the events that one attempt at a decision reads into memory. The default is 100,000.
 func MaxEvents(n int) DecideOption {
 	return decideOption(func(s *decideSettings) { s.maxEvents, s.err = n, cmp.Or(s.err, checkPositive("MaxEvents", n)) })
+}
+
+// Optimistic decides first on the state of one node, which saves a round trip between the members. The events are saved
+// only if that state is still current. Any other result is discarded, and the decision is made as usual. So the function
+// may see a stale state, runs twice for a refusal, and also runs for a known [IdempotencyKey].
+func Optimistic() DecideOption {
+	return decideOption(func(s *decideSettings) { s.isOptimistic = true })
 }
 
 func decideSettingsOf(options []DecideOption) decideSettings {

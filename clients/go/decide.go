@@ -77,6 +77,16 @@ func (d *decision) run(ctx context.Context) (Decided, error) {
 	if !c.turns.isEmpty() {
 		mine = c.waitForTurn(ctx, c.turns.join(d.queryKeys(), false), time.Now().Add(c.options.RequestTimeout))
 	}
+	if d.reader.isOptimistic = d.isOptimistic; d.isOptimistic {
+		// Only an append validates the view, so no other result counts.
+		written, _, err := d.attempt(ctx, 1)
+		_, isUnknown := errors.AsType[*OutcomeUnknownError](err)
+		_, isUnavailable := errors.AsType[*UnavailableError](err)
+		if written != nil || !d.hasRefused && (isUnknown || isUnavailable) {
+			return Decided{written, 1}, err
+		}
+		d.reader.isOptimistic, d.hasRefused = false, false
+	}
 	var giveUpAt time.Time
 	var last *ConflictError
 	factor := time.Duration(1)
@@ -131,7 +141,7 @@ func (d *decision) attempt(ctx context.Context, attempt int) (*Written, *Conflic
 		return earlier, nil, err
 	}
 	settings := d.saveSettings
-	settings.isOfDecision = true
+	settings.isOfDecision, settings.basis = true, d.reader.basis()
 	for i, f := range d.facts {
 		settings.observations = append(settings.observations, f.query.LatestAt(found[i].Position))
 	}
@@ -154,7 +164,7 @@ func (d *decision) attempt(ctx context.Context, attempt int) (*Written, *Conflic
 
 // lookUp returns the result of the save that had the decision's key, or nil.
 func (d *decision) lookUp(ctx context.Context, view *v1.ReadState) (*Written, error) {
-	if d.key == "" {
+	if d.key == "" || d.reader.isOptimistic {
 		return nil, nil
 	}
 	b := &d.reader.bond

@@ -26,6 +26,8 @@ type factReader struct {
 	histories []*factHistory
 	// asOf is set for a past state, which bypasses the cache.
 	asOf *Position
+	// isOptimistic skips the barrier, if the cluster can check the basis of an append (ADR 060).
+	isOptimistic bool
 
 	// Of the latest attempt. The first view has fixed its position.
 	bond  bond
@@ -68,11 +70,31 @@ func (r *factReader) read(ctx context.Context) (found []Found, err error) {
 		return found, r.checkHistory(ctx)
 	}
 	for _, h := range r.histories {
-		if err == nil && h.fold != nil && h.Origin != "" {
+		if err != nil {
+			// A read that failed halfway cannot be continued.
+			h.Origin = ""
+		} else if h.fold != nil && h.Origin != "" {
 			h.fold.warn(h.fold.keep(ctx, h.mark))
 		}
 	}
 	return found, err
+}
+
+// basis is nil if the latest attempt has read linearizably.
+func (r *factReader) basis() *v1.Basis {
+	if !r.isOptimistic || r.first == nil || r.first.ViewToken == nil {
+		return nil
+	}
+	basis := &v1.Basis{ViewToken: *r.first.ViewToken}
+	for _, h := range r.histories {
+		if h.First != Nothing && (basis.FirstPosition == nil || h.First.Compare(PositionFromProto(basis.FirstPosition)) < 0) {
+			basis.FirstPosition = h.First.Proto()
+		}
+		if at := uint64(h.ExpiresMs); at != 0 {
+			basis.ExpiresAtMs = min(cmp.Or(basis.ExpiresAtMs, at), at)
+		}
+	}
+	return basis
 }
 
 // readOneState returns nil if the reads do not show one state.
@@ -125,6 +147,9 @@ func (r *factReader) ask(ctx context.Context, h *factHistory, b *bond) smallRead
 		return smallRead{err: err}
 	}
 	request, consistency := &v1.GetEventsStreamRequest{}, asFreshAs(r.first)
+	if r.isOptimistic && r.first == nil {
+		consistency = &v1.ReadConsistency{Level: &v1.ReadConsistency_Optimistic{Optimistic: &v1.Optimistic{}}}
+	}
 	if h.isLatest {
 		request.Latest = &v1.GetLatestByCriteriaRequest{
 			Boundary: r.boundary, Criteria: query.Criteria, Text: query.Text, Count: math.MaxUint32,
@@ -197,12 +222,18 @@ func (r *factReader) readAll(ctx context.Context, h *factHistory, first smallRea
 	if page := first.response.GetPage(); page != nil {
 		events := eventsFromProto(page.Batch.GetEvents())
 		if seen = page.ReadState; !h.continuesIn(seen, events) {
-			h.clear()
+			if !r.isOptimistic {
+				h.clear()
+			}
 		} else if goesOn, err := r.add(h, events, seen); err != nil || !goesOn || page.NextPosition == nil {
 			return seen, err
 		} else if h.Origin == "" {
 			h.clear()
 		}
+	}
+	if r.isOptimistic {
+		// A lagging node must neither replace a cached state nor fill a snapshot.
+		seen = nil
 	}
 	if h.fold == nil || r.asOf != nil {
 		return r.readLong(ctx, h, first, seen)

@@ -66,6 +66,7 @@ func (c *Client) save(ctx context.Context, boundary string, events []NewEvent, s
 		Events:      make([]*v1.EventToSave, len(events)),
 		Fingerprint: settings.fingerprint,
 		Tracking:    settings.tracking,
+		Basis:       settings.basis,
 	}
 	for i, event := range events {
 		if request.Events[i], err = event.Proto(); err != nil {

@@ -193,7 +193,9 @@ type SaveEventsRequest struct {
 	Traceparent string `protobuf:"bytes,6,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	Tracestate  string `protobuf:"bytes,7,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	// Stands for the caller's own request, at most 64 KiB. Its hash is kept with the idempotency key, for `GetWriteResult`.
-	Fingerprint   string `protobuf:"bytes,8,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	Fingerprint string `protobuf:"bytes,8,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	// Needs `consistency` and feature level 27. A repeat under the same idempotency key may have another one.
+	Basis         *Basis `protobuf:"bytes,9,opt,name=basis,proto3" json:"basis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -284,6 +286,78 @@ func (x *SaveEventsRequest) GetFingerprint() string {
 	return ""
 }
 
+func (x *SaveEventsRequest) GetBasis() *Basis {
+	if x != nil {
+		return x.Basis
+	}
+	return nil
+}
+
+// What a decision has read. If one of those events may have changed or gone, the append fails with a CONTEXT_CONFLICT of its first
+// condition, whose `actual` equals `expected`. The conditions themselves detect new events.
+type Basis struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// From the `ReadState` of the first read.
+	ViewToken uint64 `protobuf:"fixed64,1,opt,name=view_token,json=viewToken,proto3" json:"view_token,omitempty"`
+	// The smallest position among the events. Absent: there were none.
+	FirstPosition *Position `protobuf:"bytes,2,opt,name=first_position,json=firstPosition,proto3" json:"first_position,omitempty"`
+	// The earliest `expires_at` among them, in milliseconds since 1970. 0: none expires.
+	ExpiresAtMs   uint64 `protobuf:"varint,3,opt,name=expires_at_ms,json=expiresAtMs,proto3" json:"expires_at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Basis) Reset() {
+	*x = Basis{}
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Basis) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Basis) ProtoMessage() {}
+
+func (x *Basis) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Basis.ProtoReflect.Descriptor instead.
+func (*Basis) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Basis) GetViewToken() uint64 {
+	if x != nil {
+		return x.ViewToken
+	}
+	return 0
+}
+
+func (x *Basis) GetFirstPosition() *Position {
+	if x != nil {
+		return x.FirstPosition
+	}
+	return nil
+}
+
+func (x *Basis) GetExpiresAtMs() uint64 {
+	if x != nil {
+		return x.ExpiresAtMs
+	}
+	return 0
+}
+
 // A position in an external log (a source). A save that carries it commits only if it moves the source forward.
 type Tracking struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -297,7 +371,7 @@ type Tracking struct {
 
 func (x *Tracking) Reset() {
 	*x = Tracking{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[2]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -309,7 +383,7 @@ func (x *Tracking) String() string {
 func (*Tracking) ProtoMessage() {}
 
 func (x *Tracking) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[2]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -322,7 +396,7 @@ func (x *Tracking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tracking.ProtoReflect.Descriptor instead.
 func (*Tracking) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{2}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Tracking) GetSource() string {
@@ -355,7 +429,7 @@ type WriteResult struct {
 
 func (x *WriteResult) Reset() {
 	*x = WriteResult{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[3]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -367,7 +441,7 @@ func (x *WriteResult) String() string {
 func (*WriteResult) ProtoMessage() {}
 
 func (x *WriteResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[3]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -380,7 +454,7 @@ func (x *WriteResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteResult.ProtoReflect.Descriptor instead.
 func (*WriteResult) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{3}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *WriteResult) GetLogPosition() *Position {
@@ -424,7 +498,7 @@ type SaveEventsStreamRequest struct {
 
 func (x *SaveEventsStreamRequest) Reset() {
 	*x = SaveEventsStreamRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[4]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -436,7 +510,7 @@ func (x *SaveEventsStreamRequest) String() string {
 func (*SaveEventsStreamRequest) ProtoMessage() {}
 
 func (x *SaveEventsStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[4]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -449,7 +523,7 @@ func (x *SaveEventsStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveEventsStreamRequest.ProtoReflect.Descriptor instead.
 func (*SaveEventsStreamRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{4}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SaveEventsStreamRequest) GetRequestId() uint64 {
@@ -487,7 +561,7 @@ type SaveEventsStreamResponse struct {
 
 func (x *SaveEventsStreamResponse) Reset() {
 	*x = SaveEventsStreamResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[5]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -499,7 +573,7 @@ func (x *SaveEventsStreamResponse) String() string {
 func (*SaveEventsStreamResponse) ProtoMessage() {}
 
 func (x *SaveEventsStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[5]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -512,7 +586,7 @@ func (x *SaveEventsStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveEventsStreamResponse.ProtoReflect.Descriptor instead.
 func (*SaveEventsStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{5}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SaveEventsStreamResponse) GetRequestId() uint64 {
@@ -593,7 +667,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[6]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -605,7 +679,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[6]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -618,7 +692,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{6}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Event) GetPosition() *Position {
@@ -740,7 +814,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[7]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +826,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[7]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +839,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{7}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Condition) GetHandle() uint64 {
@@ -806,7 +880,7 @@ type GetEventsRequest struct {
 
 func (x *GetEventsRequest) Reset() {
 	*x = GetEventsRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[8]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +892,7 @@ func (x *GetEventsRequest) String() string {
 func (*GetEventsRequest) ProtoMessage() {}
 
 func (x *GetEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[8]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +905,7 @@ func (x *GetEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEventsRequest.ProtoReflect.Descriptor instead.
 func (*GetEventsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{8}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetEventsRequest) GetBoundary() string {
@@ -893,7 +967,7 @@ type GetEventsResponse struct {
 
 func (x *GetEventsResponse) Reset() {
 	*x = GetEventsResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[9]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +979,7 @@ func (x *GetEventsResponse) String() string {
 func (*GetEventsResponse) ProtoMessage() {}
 
 func (x *GetEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[9]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +992,7 @@ func (x *GetEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEventsResponse.ProtoReflect.Descriptor instead.
 func (*GetEventsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{9}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetEventsResponse) GetEvents() []*Event {
@@ -973,7 +1047,7 @@ type ReadEventsRequest struct {
 
 func (x *ReadEventsRequest) Reset() {
 	*x = ReadEventsRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[10]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -985,7 +1059,7 @@ func (x *ReadEventsRequest) String() string {
 func (*ReadEventsRequest) ProtoMessage() {}
 
 func (x *ReadEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[10]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -998,7 +1072,7 @@ func (x *ReadEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadEventsRequest.ProtoReflect.Descriptor instead.
 func (*ReadEventsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{10}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReadEventsRequest) GetBoundary() string {
@@ -1060,7 +1134,7 @@ type ReadEventsResponse struct {
 
 func (x *ReadEventsResponse) Reset() {
 	*x = ReadEventsResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[11]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1146,7 @@ func (x *ReadEventsResponse) String() string {
 func (*ReadEventsResponse) ProtoMessage() {}
 
 func (x *ReadEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[11]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1159,7 @@ func (x *ReadEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadEventsResponse.ProtoReflect.Descriptor instead.
 func (*ReadEventsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{11}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadEventsResponse) GetEvents() []*Event {
@@ -1132,7 +1206,7 @@ type CountEventsRequest struct {
 
 func (x *CountEventsRequest) Reset() {
 	*x = CountEventsRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[12]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1218,7 @@ func (x *CountEventsRequest) String() string {
 func (*CountEventsRequest) ProtoMessage() {}
 
 func (x *CountEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[12]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1231,7 @@ func (x *CountEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountEventsRequest.ProtoReflect.Descriptor instead.
 func (*CountEventsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{12}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CountEventsRequest) GetBoundary() string {
@@ -1210,7 +1284,7 @@ type CountEventsResponse struct {
 
 func (x *CountEventsResponse) Reset() {
 	*x = CountEventsResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[13]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1296,7 @@ func (x *CountEventsResponse) String() string {
 func (*CountEventsResponse) ProtoMessage() {}
 
 func (x *CountEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[13]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1309,7 @@ func (x *CountEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountEventsResponse.ProtoReflect.Descriptor instead.
 func (*CountEventsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{13}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CountEventsResponse) GetCount() uint64 {
@@ -1285,7 +1359,7 @@ type GetLatestByCriteriaRequest struct {
 
 func (x *GetLatestByCriteriaRequest) Reset() {
 	*x = GetLatestByCriteriaRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[14]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1371,7 @@ func (x *GetLatestByCriteriaRequest) String() string {
 func (*GetLatestByCriteriaRequest) ProtoMessage() {}
 
 func (x *GetLatestByCriteriaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[14]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1384,7 @@ func (x *GetLatestByCriteriaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLatestByCriteriaRequest.ProtoReflect.Descriptor instead.
 func (*GetLatestByCriteriaRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{14}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetLatestByCriteriaRequest) GetBoundary() string {
@@ -1378,7 +1452,7 @@ type GetLatestByCriteriaResponse struct {
 
 func (x *GetLatestByCriteriaResponse) Reset() {
 	*x = GetLatestByCriteriaResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[15]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1464,7 @@ func (x *GetLatestByCriteriaResponse) String() string {
 func (*GetLatestByCriteriaResponse) ProtoMessage() {}
 
 func (x *GetLatestByCriteriaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[15]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1477,7 @@ func (x *GetLatestByCriteriaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLatestByCriteriaResponse.ProtoReflect.Descriptor instead.
 func (*GetLatestByCriteriaResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{15}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetLatestByCriteriaResponse) GetResults() []*LatestEvent {
@@ -1444,7 +1518,7 @@ type LatestEvent struct {
 
 func (x *LatestEvent) Reset() {
 	*x = LatestEvent{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[16]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1530,7 @@ func (x *LatestEvent) String() string {
 func (*LatestEvent) ProtoMessage() {}
 
 func (x *LatestEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[16]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1543,7 @@ func (x *LatestEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LatestEvent.ProtoReflect.Descriptor instead.
 func (*LatestEvent) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{16}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LatestEvent) GetEvent() *Event {
@@ -1496,7 +1570,7 @@ type GetWriteContextRequest struct {
 
 func (x *GetWriteContextRequest) Reset() {
 	*x = GetWriteContextRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[17]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +1582,7 @@ func (x *GetWriteContextRequest) String() string {
 func (*GetWriteContextRequest) ProtoMessage() {}
 
 func (x *GetWriteContextRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[17]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +1595,7 @@ func (x *GetWriteContextRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWriteContextRequest.ProtoReflect.Descriptor instead.
 func (*GetWriteContextRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{17}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetWriteContextRequest) GetBoundary() string {
@@ -1581,7 +1655,7 @@ type GetWriteContextResponse struct {
 
 func (x *GetWriteContextResponse) Reset() {
 	*x = GetWriteContextResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[18]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1667,7 @@ func (x *GetWriteContextResponse) String() string {
 func (*GetWriteContextResponse) ProtoMessage() {}
 
 func (x *GetWriteContextResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[18]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1680,7 @@ func (x *GetWriteContextResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWriteContextResponse.ProtoReflect.Descriptor instead.
 func (*GetWriteContextResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{18}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetWriteContextResponse) GetObservations() []*Observation {
@@ -1650,7 +1724,7 @@ type GetWriteResultRequest struct {
 
 func (x *GetWriteResultRequest) Reset() {
 	*x = GetWriteResultRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[19]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +1736,7 @@ func (x *GetWriteResultRequest) String() string {
 func (*GetWriteResultRequest) ProtoMessage() {}
 
 func (x *GetWriteResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[19]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +1749,7 @@ func (x *GetWriteResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWriteResultRequest.ProtoReflect.Descriptor instead.
 func (*GetWriteResultRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{19}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetWriteResultRequest) GetBoundary() string {
@@ -1719,7 +1793,7 @@ type GetWriteResultResponse struct {
 
 func (x *GetWriteResultResponse) Reset() {
 	*x = GetWriteResultResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[20]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1731,7 +1805,7 @@ func (x *GetWriteResultResponse) String() string {
 func (*GetWriteResultResponse) ProtoMessage() {}
 
 func (x *GetWriteResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[20]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1744,7 +1818,7 @@ func (x *GetWriteResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWriteResultResponse.ProtoReflect.Descriptor instead.
 func (*GetWriteResultResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{20}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetWriteResultResponse) GetWritten() *WriteResult {
@@ -1784,7 +1858,7 @@ type GetDependentsRequest struct {
 
 func (x *GetDependentsRequest) Reset() {
 	*x = GetDependentsRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[21]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +1870,7 @@ func (x *GetDependentsRequest) String() string {
 func (*GetDependentsRequest) ProtoMessage() {}
 
 func (x *GetDependentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[21]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +1883,7 @@ func (x *GetDependentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDependentsRequest.ProtoReflect.Descriptor instead.
 func (*GetDependentsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{21}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetDependentsRequest) GetBoundary() string {
@@ -1860,7 +1934,7 @@ type GetDependentsResponse struct {
 
 func (x *GetDependentsResponse) Reset() {
 	*x = GetDependentsResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[22]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +1946,7 @@ func (x *GetDependentsResponse) String() string {
 func (*GetDependentsResponse) ProtoMessage() {}
 
 func (x *GetDependentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[22]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +1959,7 @@ func (x *GetDependentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDependentsResponse.ProtoReflect.Descriptor instead.
 func (*GetDependentsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{22}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetDependentsResponse) GetDependents() []*Dependent {
@@ -1926,7 +2000,7 @@ type Dependent struct {
 
 func (x *Dependent) Reset() {
 	*x = Dependent{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[23]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2012,7 @@ func (x *Dependent) String() string {
 func (*Dependent) ProtoMessage() {}
 
 func (x *Dependent) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[23]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2025,7 @@ func (x *Dependent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependent.ProtoReflect.Descriptor instead.
 func (*Dependent) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{23}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Dependent) GetWriteId() string {
@@ -1993,7 +2067,7 @@ type GetTrackingRequest struct {
 
 func (x *GetTrackingRequest) Reset() {
 	*x = GetTrackingRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[24]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2079,7 @@ func (x *GetTrackingRequest) String() string {
 func (*GetTrackingRequest) ProtoMessage() {}
 
 func (x *GetTrackingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[24]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2092,7 @@ func (x *GetTrackingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTrackingRequest.ProtoReflect.Descriptor instead.
 func (*GetTrackingRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{24}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetTrackingRequest) GetBoundary() string {
@@ -2053,7 +2127,7 @@ type GetTrackingResponse struct {
 
 func (x *GetTrackingResponse) Reset() {
 	*x = GetTrackingResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[25]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2139,7 @@ func (x *GetTrackingResponse) String() string {
 func (*GetTrackingResponse) ProtoMessage() {}
 
 func (x *GetTrackingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[25]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2152,7 @@ func (x *GetTrackingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTrackingResponse.ProtoReflect.Descriptor instead.
 func (*GetTrackingResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{25}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetTrackingResponse) GetTracking() *Tracking {
@@ -2110,7 +2184,7 @@ type ExplainQueryRequest struct {
 
 func (x *ExplainQueryRequest) Reset() {
 	*x = ExplainQueryRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[26]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2122,7 +2196,7 @@ func (x *ExplainQueryRequest) String() string {
 func (*ExplainQueryRequest) ProtoMessage() {}
 
 func (x *ExplainQueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[26]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2135,7 +2209,7 @@ func (x *ExplainQueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainQueryRequest.ProtoReflect.Descriptor instead.
 func (*ExplainQueryRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{26}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExplainQueryRequest) GetBoundary() string {
@@ -2204,7 +2278,7 @@ type ExplainQueryResponse struct {
 
 func (x *ExplainQueryResponse) Reset() {
 	*x = ExplainQueryResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[27]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2216,7 +2290,7 @@ func (x *ExplainQueryResponse) String() string {
 func (*ExplainQueryResponse) ProtoMessage() {}
 
 func (x *ExplainQueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[27]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2229,7 +2303,7 @@ func (x *ExplainQueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainQueryResponse.ProtoReflect.Descriptor instead.
 func (*ExplainQueryResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{27}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExplainQueryResponse) GetPlans() []*CriterionPlan {
@@ -2332,7 +2406,7 @@ type CriterionPlan struct {
 
 func (x *CriterionPlan) Reset() {
 	*x = CriterionPlan{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[28]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2418,7 @@ func (x *CriterionPlan) String() string {
 func (*CriterionPlan) ProtoMessage() {}
 
 func (x *CriterionPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[28]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2431,7 @@ func (x *CriterionPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CriterionPlan.ProtoReflect.Descriptor instead.
 func (*CriterionPlan) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{28}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CriterionPlan) GetCriterion() *Criterion {
@@ -2410,13 +2484,15 @@ type ReadState struct {
 	ErasedId *uint64 `protobuf:"varint,9,opt,name=erased_id,json=erasedId,proto3,oneof" json:"erased_id,omitempty"`
 	// Changes with the cluster's identity, as after a restore.
 	ClusterDigest *uint64 `protobuf:"varint,10,opt,name=cluster_digest,json=clusterDigest,proto3,oneof" json:"cluster_digest,omitempty"`
+	// An opaque value for `Basis`. Absent below feature level 27.
+	ViewToken     *uint64 `protobuf:"fixed64,11,opt,name=view_token,json=viewToken,proto3,oneof" json:"view_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadState) Reset() {
 	*x = ReadState{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[29]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2504,7 @@ func (x *ReadState) String() string {
 func (*ReadState) ProtoMessage() {}
 
 func (x *ReadState) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[29]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2517,7 @@ func (x *ReadState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadState.ProtoReflect.Descriptor instead.
 func (*ReadState) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{29}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadState) GetNodeId() uint64 {
@@ -2514,6 +2590,13 @@ func (x *ReadState) GetClusterDigest() uint64 {
 	return 0
 }
 
+func (x *ReadState) GetViewToken() uint64 {
+	if x != nil && x.ViewToken != nil {
+		return *x.ViewToken
+	}
+	return 0
+}
+
 type PingRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Payload       []byte                 `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
@@ -2523,7 +2606,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[30]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2535,7 +2618,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[30]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2548,7 +2631,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{30}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PingRequest) GetPayload() []byte {
@@ -2567,7 +2650,7 @@ type PingResponse struct {
 
 func (x *PingResponse) Reset() {
 	*x = PingResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[31]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2579,7 +2662,7 @@ func (x *PingResponse) String() string {
 func (*PingResponse) ProtoMessage() {}
 
 func (x *PingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[31]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2592,7 +2675,7 @@ func (x *PingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingResponse.ProtoReflect.Descriptor instead.
 func (*PingResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{31}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PingResponse) GetPayload() []byte {
@@ -2610,7 +2693,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[32]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2705,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[32]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2718,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{32}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{33}
 }
 
 type GetServerInfoResponse struct {
@@ -2656,7 +2739,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[33]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2668,7 +2751,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[33]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2681,7 +2764,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{33}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -2753,7 +2836,7 @@ type Ancestor struct {
 
 func (x *Ancestor) Reset() {
 	*x = Ancestor{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[34]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2848,7 @@ func (x *Ancestor) String() string {
 func (*Ancestor) ProtoMessage() {}
 
 func (x *Ancestor) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[34]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2861,7 @@ func (x *Ancestor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
 func (*Ancestor) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{34}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Ancestor) GetClusterIdentity() string {
@@ -2820,7 +2903,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[35]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +2915,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_event_store_proto_msgTypes[35]
+	mi := &file_tidemark_v1_event_store_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +2928,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{35}
+	return file_tidemark_v1_event_store_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Limits) GetMaxEventBytes() uint64 {
@@ -2933,7 +3016,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	" \x03(\v2\x18.tidemark.v1.ObservationR\x06fireIfB\n" +
 	"\n" +
 	"\bdeliveryB\t\n" +
-	"\a_ttl_ms\"\xdd\x02\n" +
+	"\a_ttl_ms\"\x87\x03\n" +
 	"\x11SaveEventsRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x120\n" +
 	"\x06events\x18\x02 \x03(\v2\x18.tidemark.v1.EventToSaveR\x06events\x12:\n" +
@@ -2944,7 +3027,13 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\n" +
 	"tracestate\x18\a \x01(\tR\n" +
 	"tracestate\x12 \n" +
-	"\vfingerprint\x18\b \x01(\tR\vfingerprint\">\n" +
+	"\vfingerprint\x18\b \x01(\tR\vfingerprint\x12(\n" +
+	"\x05basis\x18\t \x01(\v2\x12.tidemark.v1.BasisR\x05basis\"\x88\x01\n" +
+	"\x05Basis\x12\x1d\n" +
+	"\n" +
+	"view_token\x18\x01 \x01(\x06R\tviewToken\x12<\n" +
+	"\x0efirst_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\rfirstPosition\x12\"\n" +
+	"\rexpires_at_ms\x18\x03 \x01(\x04R\vexpiresAtMs\">\n" +
 	"\bTracking\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\"\xa5\x01\n" +
@@ -3128,7 +3217,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\tcriterion\x18\x01 \x01(\v2\x16.tidemark.v1.CriterionR\tcriterion\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\tR\aindexes\x12 \n" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12*\n" +
-	"\afilters\x18\x04 \x03(\v2\x10.tidemark.v1.TagR\afilters\"\xed\x03\n" +
+	"\afilters\x18\x04 \x03(\v2\x10.tidemark.v1.TagR\afilters\"\xa0\x04\n" +
 	"\tReadState\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12(\n" +
@@ -3141,12 +3230,15 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\vincarnation\x18\b \x01(\x04H\x01R\vincarnation\x88\x01\x01\x12 \n" +
 	"\terased_id\x18\t \x01(\x04H\x02R\berasedId\x88\x01\x01\x12*\n" +
 	"\x0ecluster_digest\x18\n" +
-	" \x01(\x04H\x03R\rclusterDigest\x88\x01\x01B\x14\n" +
+	" \x01(\x04H\x03R\rclusterDigest\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"view_token\x18\v \x01(\x06H\x04R\tviewToken\x88\x01\x01B\x14\n" +
 	"\x12_leader_contact_msB\x0e\n" +
 	"\f_incarnationB\f\n" +
 	"\n" +
 	"_erased_idB\x11\n" +
-	"\x0f_cluster_digest\"'\n" +
+	"\x0f_cluster_digestB\r\n" +
+	"\v_view_token\"'\n" +
 	"\vPingRequest\x12\x18\n" +
 	"\apayload\x18\x01 \x01(\fR\apayload\"(\n" +
 	"\fPingResponse\x12\x18\n" +
@@ -3206,161 +3298,164 @@ func file_tidemark_v1_event_store_proto_rawDescGZIP() []byte {
 	return file_tidemark_v1_event_store_proto_rawDescData
 }
 
-var file_tidemark_v1_event_store_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_tidemark_v1_event_store_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_tidemark_v1_event_store_proto_goTypes = []any{
 	(*EventToSave)(nil),                 // 0: tidemark.v1.EventToSave
 	(*SaveEventsRequest)(nil),           // 1: tidemark.v1.SaveEventsRequest
-	(*Tracking)(nil),                    // 2: tidemark.v1.Tracking
-	(*WriteResult)(nil),                 // 3: tidemark.v1.WriteResult
-	(*SaveEventsStreamRequest)(nil),     // 4: tidemark.v1.SaveEventsStreamRequest
-	(*SaveEventsStreamResponse)(nil),    // 5: tidemark.v1.SaveEventsStreamResponse
-	(*Event)(nil),                       // 6: tidemark.v1.Event
-	(*Condition)(nil),                   // 7: tidemark.v1.Condition
-	(*GetEventsRequest)(nil),            // 8: tidemark.v1.GetEventsRequest
-	(*GetEventsResponse)(nil),           // 9: tidemark.v1.GetEventsResponse
-	(*ReadEventsRequest)(nil),           // 10: tidemark.v1.ReadEventsRequest
-	(*ReadEventsResponse)(nil),          // 11: tidemark.v1.ReadEventsResponse
-	(*CountEventsRequest)(nil),          // 12: tidemark.v1.CountEventsRequest
-	(*CountEventsResponse)(nil),         // 13: tidemark.v1.CountEventsResponse
-	(*GetLatestByCriteriaRequest)(nil),  // 14: tidemark.v1.GetLatestByCriteriaRequest
-	(*GetLatestByCriteriaResponse)(nil), // 15: tidemark.v1.GetLatestByCriteriaResponse
-	(*LatestEvent)(nil),                 // 16: tidemark.v1.LatestEvent
-	(*GetWriteContextRequest)(nil),      // 17: tidemark.v1.GetWriteContextRequest
-	(*GetWriteContextResponse)(nil),     // 18: tidemark.v1.GetWriteContextResponse
-	(*GetWriteResultRequest)(nil),       // 19: tidemark.v1.GetWriteResultRequest
-	(*GetWriteResultResponse)(nil),      // 20: tidemark.v1.GetWriteResultResponse
-	(*GetDependentsRequest)(nil),        // 21: tidemark.v1.GetDependentsRequest
-	(*GetDependentsResponse)(nil),       // 22: tidemark.v1.GetDependentsResponse
-	(*Dependent)(nil),                   // 23: tidemark.v1.Dependent
-	(*GetTrackingRequest)(nil),          // 24: tidemark.v1.GetTrackingRequest
-	(*GetTrackingResponse)(nil),         // 25: tidemark.v1.GetTrackingResponse
-	(*ExplainQueryRequest)(nil),         // 26: tidemark.v1.ExplainQueryRequest
-	(*ExplainQueryResponse)(nil),        // 27: tidemark.v1.ExplainQueryResponse
-	(*CriterionPlan)(nil),               // 28: tidemark.v1.CriterionPlan
-	(*ReadState)(nil),                   // 29: tidemark.v1.ReadState
-	(*PingRequest)(nil),                 // 30: tidemark.v1.PingRequest
-	(*PingResponse)(nil),                // 31: tidemark.v1.PingResponse
-	(*GetServerInfoRequest)(nil),        // 32: tidemark.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),       // 33: tidemark.v1.GetServerInfoResponse
-	(*Ancestor)(nil),                    // 34: tidemark.v1.Ancestor
-	(*Limits)(nil),                      // 35: tidemark.v1.Limits
-	(*Attribute)(nil),                   // 36: tidemark.v1.Attribute
-	(*Observation)(nil),                 // 37: tidemark.v1.Observation
-	(*Position)(nil),                    // 38: tidemark.v1.Position
-	(*Error)(nil),                       // 39: tidemark.v1.Error
-	(*timestamppb.Timestamp)(nil),       // 40: google.protobuf.Timestamp
-	(*Query)(nil),                       // 41: tidemark.v1.Query
-	(Direction)(0),                      // 42: tidemark.v1.Direction
-	(*ReadConsistency)(nil),             // 43: tidemark.v1.ReadConsistency
-	(*Criterion)(nil),                   // 44: tidemark.v1.Criterion
-	(*Tag)(nil),                         // 45: tidemark.v1.Tag
+	(*Basis)(nil),                       // 2: tidemark.v1.Basis
+	(*Tracking)(nil),                    // 3: tidemark.v1.Tracking
+	(*WriteResult)(nil),                 // 4: tidemark.v1.WriteResult
+	(*SaveEventsStreamRequest)(nil),     // 5: tidemark.v1.SaveEventsStreamRequest
+	(*SaveEventsStreamResponse)(nil),    // 6: tidemark.v1.SaveEventsStreamResponse
+	(*Event)(nil),                       // 7: tidemark.v1.Event
+	(*Condition)(nil),                   // 8: tidemark.v1.Condition
+	(*GetEventsRequest)(nil),            // 9: tidemark.v1.GetEventsRequest
+	(*GetEventsResponse)(nil),           // 10: tidemark.v1.GetEventsResponse
+	(*ReadEventsRequest)(nil),           // 11: tidemark.v1.ReadEventsRequest
+	(*ReadEventsResponse)(nil),          // 12: tidemark.v1.ReadEventsResponse
+	(*CountEventsRequest)(nil),          // 13: tidemark.v1.CountEventsRequest
+	(*CountEventsResponse)(nil),         // 14: tidemark.v1.CountEventsResponse
+	(*GetLatestByCriteriaRequest)(nil),  // 15: tidemark.v1.GetLatestByCriteriaRequest
+	(*GetLatestByCriteriaResponse)(nil), // 16: tidemark.v1.GetLatestByCriteriaResponse
+	(*LatestEvent)(nil),                 // 17: tidemark.v1.LatestEvent
+	(*GetWriteContextRequest)(nil),      // 18: tidemark.v1.GetWriteContextRequest
+	(*GetWriteContextResponse)(nil),     // 19: tidemark.v1.GetWriteContextResponse
+	(*GetWriteResultRequest)(nil),       // 20: tidemark.v1.GetWriteResultRequest
+	(*GetWriteResultResponse)(nil),      // 21: tidemark.v1.GetWriteResultResponse
+	(*GetDependentsRequest)(nil),        // 22: tidemark.v1.GetDependentsRequest
+	(*GetDependentsResponse)(nil),       // 23: tidemark.v1.GetDependentsResponse
+	(*Dependent)(nil),                   // 24: tidemark.v1.Dependent
+	(*GetTrackingRequest)(nil),          // 25: tidemark.v1.GetTrackingRequest
+	(*GetTrackingResponse)(nil),         // 26: tidemark.v1.GetTrackingResponse
+	(*ExplainQueryRequest)(nil),         // 27: tidemark.v1.ExplainQueryRequest
+	(*ExplainQueryResponse)(nil),        // 28: tidemark.v1.ExplainQueryResponse
+	(*CriterionPlan)(nil),               // 29: tidemark.v1.CriterionPlan
+	(*ReadState)(nil),                   // 30: tidemark.v1.ReadState
+	(*PingRequest)(nil),                 // 31: tidemark.v1.PingRequest
+	(*PingResponse)(nil),                // 32: tidemark.v1.PingResponse
+	(*GetServerInfoRequest)(nil),        // 33: tidemark.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),       // 34: tidemark.v1.GetServerInfoResponse
+	(*Ancestor)(nil),                    // 35: tidemark.v1.Ancestor
+	(*Limits)(nil),                      // 36: tidemark.v1.Limits
+	(*Attribute)(nil),                   // 37: tidemark.v1.Attribute
+	(*Observation)(nil),                 // 38: tidemark.v1.Observation
+	(*Position)(nil),                    // 39: tidemark.v1.Position
+	(*Error)(nil),                       // 40: tidemark.v1.Error
+	(*timestamppb.Timestamp)(nil),       // 41: google.protobuf.Timestamp
+	(*Query)(nil),                       // 42: tidemark.v1.Query
+	(Direction)(0),                      // 43: tidemark.v1.Direction
+	(*ReadConsistency)(nil),             // 44: tidemark.v1.ReadConsistency
+	(*Criterion)(nil),                   // 45: tidemark.v1.Criterion
+	(*Tag)(nil),                         // 46: tidemark.v1.Tag
 }
 var file_tidemark_v1_event_store_proto_depIdxs = []int32{
-	36, // 0: tidemark.v1.EventToSave.attributes:type_name -> tidemark.v1.Attribute
-	37, // 1: tidemark.v1.EventToSave.fire_if:type_name -> tidemark.v1.Observation
+	37, // 0: tidemark.v1.EventToSave.attributes:type_name -> tidemark.v1.Attribute
+	38, // 1: tidemark.v1.EventToSave.fire_if:type_name -> tidemark.v1.Observation
 	0,  // 2: tidemark.v1.SaveEventsRequest.events:type_name -> tidemark.v1.EventToSave
-	37, // 3: tidemark.v1.SaveEventsRequest.consistency:type_name -> tidemark.v1.Observation
-	2,  // 4: tidemark.v1.SaveEventsRequest.tracking:type_name -> tidemark.v1.Tracking
-	38, // 5: tidemark.v1.WriteResult.log_position:type_name -> tidemark.v1.Position
-	1,  // 6: tidemark.v1.SaveEventsStreamRequest.save:type_name -> tidemark.v1.SaveEventsRequest
-	3,  // 7: tidemark.v1.SaveEventsStreamResponse.written:type_name -> tidemark.v1.WriteResult
-	39, // 8: tidemark.v1.SaveEventsStreamResponse.error:type_name -> tidemark.v1.Error
-	38, // 9: tidemark.v1.Event.position:type_name -> tidemark.v1.Position
-	36, // 10: tidemark.v1.Event.attributes:type_name -> tidemark.v1.Attribute
-	40, // 11: tidemark.v1.Event.date_created:type_name -> google.protobuf.Timestamp
-	40, // 12: tidemark.v1.Event.date_appended:type_name -> google.protobuf.Timestamp
-	40, // 13: tidemark.v1.Event.expires_at:type_name -> google.protobuf.Timestamp
-	7,  // 14: tidemark.v1.Event.condition:type_name -> tidemark.v1.Condition
-	37, // 15: tidemark.v1.Condition.fire_if:type_name -> tidemark.v1.Observation
-	41, // 16: tidemark.v1.GetEventsRequest.query:type_name -> tidemark.v1.Query
-	38, // 17: tidemark.v1.GetEventsRequest.from_position:type_name -> tidemark.v1.Position
-	42, // 18: tidemark.v1.GetEventsRequest.direction:type_name -> tidemark.v1.Direction
-	43, // 19: tidemark.v1.GetEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	6,  // 20: tidemark.v1.GetEventsResponse.events:type_name -> tidemark.v1.Event
-	38, // 21: tidemark.v1.GetEventsResponse.next_position:type_name -> tidemark.v1.Position
-	38, // 22: tidemark.v1.GetEventsResponse.context_position:type_name -> tidemark.v1.Position
-	29, // 23: tidemark.v1.GetEventsResponse.read_state:type_name -> tidemark.v1.ReadState
-	41, // 24: tidemark.v1.ReadEventsRequest.query:type_name -> tidemark.v1.Query
-	38, // 25: tidemark.v1.ReadEventsRequest.from_position:type_name -> tidemark.v1.Position
-	42, // 26: tidemark.v1.ReadEventsRequest.direction:type_name -> tidemark.v1.Direction
-	43, // 27: tidemark.v1.ReadEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	6,  // 28: tidemark.v1.ReadEventsResponse.events:type_name -> tidemark.v1.Event
-	38, // 29: tidemark.v1.ReadEventsResponse.next_position:type_name -> tidemark.v1.Position
-	38, // 30: tidemark.v1.ReadEventsResponse.context_position:type_name -> tidemark.v1.Position
-	29, // 31: tidemark.v1.ReadEventsResponse.read_state:type_name -> tidemark.v1.ReadState
-	41, // 32: tidemark.v1.CountEventsRequest.query:type_name -> tidemark.v1.Query
-	38, // 33: tidemark.v1.CountEventsRequest.from_position:type_name -> tidemark.v1.Position
-	38, // 34: tidemark.v1.CountEventsRequest.until_position:type_name -> tidemark.v1.Position
-	43, // 35: tidemark.v1.CountEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	38, // 36: tidemark.v1.CountEventsResponse.next_position:type_name -> tidemark.v1.Position
-	38, // 37: tidemark.v1.CountEventsResponse.head_position:type_name -> tidemark.v1.Position
-	29, // 38: tidemark.v1.CountEventsResponse.read_state:type_name -> tidemark.v1.ReadState
-	44, // 39: tidemark.v1.GetLatestByCriteriaRequest.criteria:type_name -> tidemark.v1.Criterion
-	43, // 40: tidemark.v1.GetLatestByCriteriaRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	38, // 41: tidemark.v1.GetLatestByCriteriaRequest.until_position:type_name -> tidemark.v1.Position
-	16, // 42: tidemark.v1.GetLatestByCriteriaResponse.results:type_name -> tidemark.v1.LatestEvent
-	38, // 43: tidemark.v1.GetLatestByCriteriaResponse.context_position:type_name -> tidemark.v1.Position
-	29, // 44: tidemark.v1.GetLatestByCriteriaResponse.read_state:type_name -> tidemark.v1.ReadState
-	6,  // 45: tidemark.v1.LatestEvent.event:type_name -> tidemark.v1.Event
-	43, // 46: tidemark.v1.GetWriteContextRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	37, // 47: tidemark.v1.GetWriteContextResponse.observations:type_name -> tidemark.v1.Observation
-	29, // 48: tidemark.v1.GetWriteContextResponse.read_state:type_name -> tidemark.v1.ReadState
-	43, // 49: tidemark.v1.GetWriteResultRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	3,  // 50: tidemark.v1.GetWriteResultResponse.written:type_name -> tidemark.v1.WriteResult
-	29, // 51: tidemark.v1.GetWriteResultResponse.read_state:type_name -> tidemark.v1.ReadState
-	38, // 52: tidemark.v1.GetDependentsRequest.position:type_name -> tidemark.v1.Position
-	38, // 53: tidemark.v1.GetDependentsRequest.from_position:type_name -> tidemark.v1.Position
-	43, // 54: tidemark.v1.GetDependentsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	23, // 55: tidemark.v1.GetDependentsResponse.dependents:type_name -> tidemark.v1.Dependent
-	38, // 56: tidemark.v1.GetDependentsResponse.next_position:type_name -> tidemark.v1.Position
-	29, // 57: tidemark.v1.GetDependentsResponse.read_state:type_name -> tidemark.v1.ReadState
-	38, // 58: tidemark.v1.Dependent.position:type_name -> tidemark.v1.Position
-	6,  // 59: tidemark.v1.Dependent.event:type_name -> tidemark.v1.Event
-	43, // 60: tidemark.v1.GetTrackingRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	2,  // 61: tidemark.v1.GetTrackingResponse.tracking:type_name -> tidemark.v1.Tracking
-	29, // 62: tidemark.v1.GetTrackingResponse.read_state:type_name -> tidemark.v1.ReadState
-	41, // 63: tidemark.v1.ExplainQueryRequest.query:type_name -> tidemark.v1.Query
-	43, // 64: tidemark.v1.ExplainQueryRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	28, // 65: tidemark.v1.ExplainQueryResponse.plans:type_name -> tidemark.v1.CriterionPlan
-	38, // 66: tidemark.v1.ExplainQueryResponse.latest_position:type_name -> tidemark.v1.Position
-	29, // 67: tidemark.v1.ExplainQueryResponse.read_state:type_name -> tidemark.v1.ReadState
-	44, // 68: tidemark.v1.CriterionPlan.criterion:type_name -> tidemark.v1.Criterion
-	45, // 69: tidemark.v1.CriterionPlan.filters:type_name -> tidemark.v1.Tag
-	38, // 70: tidemark.v1.ReadState.head_position:type_name -> tidemark.v1.Position
-	38, // 71: tidemark.v1.ReadState.removed_to:type_name -> tidemark.v1.Position
-	35, // 72: tidemark.v1.GetServerInfoResponse.limits:type_name -> tidemark.v1.Limits
-	34, // 73: tidemark.v1.GetServerInfoResponse.ancestors:type_name -> tidemark.v1.Ancestor
-	1,  // 74: tidemark.v1.EventStore.SaveEvents:input_type -> tidemark.v1.SaveEventsRequest
-	4,  // 75: tidemark.v1.EventStore.SaveEventsStream:input_type -> tidemark.v1.SaveEventsStreamRequest
-	8,  // 76: tidemark.v1.EventStore.GetEvents:input_type -> tidemark.v1.GetEventsRequest
-	10, // 77: tidemark.v1.EventStore.ReadEvents:input_type -> tidemark.v1.ReadEventsRequest
-	12, // 78: tidemark.v1.EventStore.CountEvents:input_type -> tidemark.v1.CountEventsRequest
-	14, // 79: tidemark.v1.EventStore.GetLatestByCriteria:input_type -> tidemark.v1.GetLatestByCriteriaRequest
-	17, // 80: tidemark.v1.EventStore.GetWriteContext:input_type -> tidemark.v1.GetWriteContextRequest
-	19, // 81: tidemark.v1.EventStore.GetWriteResult:input_type -> tidemark.v1.GetWriteResultRequest
-	21, // 82: tidemark.v1.EventStore.GetDependents:input_type -> tidemark.v1.GetDependentsRequest
-	24, // 83: tidemark.v1.EventStore.GetTracking:input_type -> tidemark.v1.GetTrackingRequest
-	26, // 84: tidemark.v1.EventStore.ExplainQuery:input_type -> tidemark.v1.ExplainQueryRequest
-	30, // 85: tidemark.v1.EventStore.Ping:input_type -> tidemark.v1.PingRequest
-	32, // 86: tidemark.v1.EventStore.GetServerInfo:input_type -> tidemark.v1.GetServerInfoRequest
-	3,  // 87: tidemark.v1.EventStore.SaveEvents:output_type -> tidemark.v1.WriteResult
-	5,  // 88: tidemark.v1.EventStore.SaveEventsStream:output_type -> tidemark.v1.SaveEventsStreamResponse
-	9,  // 89: tidemark.v1.EventStore.GetEvents:output_type -> tidemark.v1.GetEventsResponse
-	11, // 90: tidemark.v1.EventStore.ReadEvents:output_type -> tidemark.v1.ReadEventsResponse
-	13, // 91: tidemark.v1.EventStore.CountEvents:output_type -> tidemark.v1.CountEventsResponse
-	15, // 92: tidemark.v1.EventStore.GetLatestByCriteria:output_type -> tidemark.v1.GetLatestByCriteriaResponse
-	18, // 93: tidemark.v1.EventStore.GetWriteContext:output_type -> tidemark.v1.GetWriteContextResponse
-	20, // 94: tidemark.v1.EventStore.GetWriteResult:output_type -> tidemark.v1.GetWriteResultResponse
-	22, // 95: tidemark.v1.EventStore.GetDependents:output_type -> tidemark.v1.GetDependentsResponse
-	25, // 96: tidemark.v1.EventStore.GetTracking:output_type -> tidemark.v1.GetTrackingResponse
-	27, // 97: tidemark.v1.EventStore.ExplainQuery:output_type -> tidemark.v1.ExplainQueryResponse
-	31, // 98: tidemark.v1.EventStore.Ping:output_type -> tidemark.v1.PingResponse
-	33, // 99: tidemark.v1.EventStore.GetServerInfo:output_type -> tidemark.v1.GetServerInfoResponse
-	87, // [87:100] is the sub-list for method output_type
-	74, // [74:87] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	38, // 3: tidemark.v1.SaveEventsRequest.consistency:type_name -> tidemark.v1.Observation
+	3,  // 4: tidemark.v1.SaveEventsRequest.tracking:type_name -> tidemark.v1.Tracking
+	2,  // 5: tidemark.v1.SaveEventsRequest.basis:type_name -> tidemark.v1.Basis
+	39, // 6: tidemark.v1.Basis.first_position:type_name -> tidemark.v1.Position
+	39, // 7: tidemark.v1.WriteResult.log_position:type_name -> tidemark.v1.Position
+	1,  // 8: tidemark.v1.SaveEventsStreamRequest.save:type_name -> tidemark.v1.SaveEventsRequest
+	4,  // 9: tidemark.v1.SaveEventsStreamResponse.written:type_name -> tidemark.v1.WriteResult
+	40, // 10: tidemark.v1.SaveEventsStreamResponse.error:type_name -> tidemark.v1.Error
+	39, // 11: tidemark.v1.Event.position:type_name -> tidemark.v1.Position
+	37, // 12: tidemark.v1.Event.attributes:type_name -> tidemark.v1.Attribute
+	41, // 13: tidemark.v1.Event.date_created:type_name -> google.protobuf.Timestamp
+	41, // 14: tidemark.v1.Event.date_appended:type_name -> google.protobuf.Timestamp
+	41, // 15: tidemark.v1.Event.expires_at:type_name -> google.protobuf.Timestamp
+	8,  // 16: tidemark.v1.Event.condition:type_name -> tidemark.v1.Condition
+	38, // 17: tidemark.v1.Condition.fire_if:type_name -> tidemark.v1.Observation
+	42, // 18: tidemark.v1.GetEventsRequest.query:type_name -> tidemark.v1.Query
+	39, // 19: tidemark.v1.GetEventsRequest.from_position:type_name -> tidemark.v1.Position
+	43, // 20: tidemark.v1.GetEventsRequest.direction:type_name -> tidemark.v1.Direction
+	44, // 21: tidemark.v1.GetEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	7,  // 22: tidemark.v1.GetEventsResponse.events:type_name -> tidemark.v1.Event
+	39, // 23: tidemark.v1.GetEventsResponse.next_position:type_name -> tidemark.v1.Position
+	39, // 24: tidemark.v1.GetEventsResponse.context_position:type_name -> tidemark.v1.Position
+	30, // 25: tidemark.v1.GetEventsResponse.read_state:type_name -> tidemark.v1.ReadState
+	42, // 26: tidemark.v1.ReadEventsRequest.query:type_name -> tidemark.v1.Query
+	39, // 27: tidemark.v1.ReadEventsRequest.from_position:type_name -> tidemark.v1.Position
+	43, // 28: tidemark.v1.ReadEventsRequest.direction:type_name -> tidemark.v1.Direction
+	44, // 29: tidemark.v1.ReadEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	7,  // 30: tidemark.v1.ReadEventsResponse.events:type_name -> tidemark.v1.Event
+	39, // 31: tidemark.v1.ReadEventsResponse.next_position:type_name -> tidemark.v1.Position
+	39, // 32: tidemark.v1.ReadEventsResponse.context_position:type_name -> tidemark.v1.Position
+	30, // 33: tidemark.v1.ReadEventsResponse.read_state:type_name -> tidemark.v1.ReadState
+	42, // 34: tidemark.v1.CountEventsRequest.query:type_name -> tidemark.v1.Query
+	39, // 35: tidemark.v1.CountEventsRequest.from_position:type_name -> tidemark.v1.Position
+	39, // 36: tidemark.v1.CountEventsRequest.until_position:type_name -> tidemark.v1.Position
+	44, // 37: tidemark.v1.CountEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	39, // 38: tidemark.v1.CountEventsResponse.next_position:type_name -> tidemark.v1.Position
+	39, // 39: tidemark.v1.CountEventsResponse.head_position:type_name -> tidemark.v1.Position
+	30, // 40: tidemark.v1.CountEventsResponse.read_state:type_name -> tidemark.v1.ReadState
+	45, // 41: tidemark.v1.GetLatestByCriteriaRequest.criteria:type_name -> tidemark.v1.Criterion
+	44, // 42: tidemark.v1.GetLatestByCriteriaRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	39, // 43: tidemark.v1.GetLatestByCriteriaRequest.until_position:type_name -> tidemark.v1.Position
+	17, // 44: tidemark.v1.GetLatestByCriteriaResponse.results:type_name -> tidemark.v1.LatestEvent
+	39, // 45: tidemark.v1.GetLatestByCriteriaResponse.context_position:type_name -> tidemark.v1.Position
+	30, // 46: tidemark.v1.GetLatestByCriteriaResponse.read_state:type_name -> tidemark.v1.ReadState
+	7,  // 47: tidemark.v1.LatestEvent.event:type_name -> tidemark.v1.Event
+	44, // 48: tidemark.v1.GetWriteContextRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	38, // 49: tidemark.v1.GetWriteContextResponse.observations:type_name -> tidemark.v1.Observation
+	30, // 50: tidemark.v1.GetWriteContextResponse.read_state:type_name -> tidemark.v1.ReadState
+	44, // 51: tidemark.v1.GetWriteResultRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	4,  // 52: tidemark.v1.GetWriteResultResponse.written:type_name -> tidemark.v1.WriteResult
+	30, // 53: tidemark.v1.GetWriteResultResponse.read_state:type_name -> tidemark.v1.ReadState
+	39, // 54: tidemark.v1.GetDependentsRequest.position:type_name -> tidemark.v1.Position
+	39, // 55: tidemark.v1.GetDependentsRequest.from_position:type_name -> tidemark.v1.Position
+	44, // 56: tidemark.v1.GetDependentsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	24, // 57: tidemark.v1.GetDependentsResponse.dependents:type_name -> tidemark.v1.Dependent
+	39, // 58: tidemark.v1.GetDependentsResponse.next_position:type_name -> tidemark.v1.Position
+	30, // 59: tidemark.v1.GetDependentsResponse.read_state:type_name -> tidemark.v1.ReadState
+	39, // 60: tidemark.v1.Dependent.position:type_name -> tidemark.v1.Position
+	7,  // 61: tidemark.v1.Dependent.event:type_name -> tidemark.v1.Event
+	44, // 62: tidemark.v1.GetTrackingRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	3,  // 63: tidemark.v1.GetTrackingResponse.tracking:type_name -> tidemark.v1.Tracking
+	30, // 64: tidemark.v1.GetTrackingResponse.read_state:type_name -> tidemark.v1.ReadState
+	42, // 65: tidemark.v1.ExplainQueryRequest.query:type_name -> tidemark.v1.Query
+	44, // 66: tidemark.v1.ExplainQueryRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	29, // 67: tidemark.v1.ExplainQueryResponse.plans:type_name -> tidemark.v1.CriterionPlan
+	39, // 68: tidemark.v1.ExplainQueryResponse.latest_position:type_name -> tidemark.v1.Position
+	30, // 69: tidemark.v1.ExplainQueryResponse.read_state:type_name -> tidemark.v1.ReadState
+	45, // 70: tidemark.v1.CriterionPlan.criterion:type_name -> tidemark.v1.Criterion
+	46, // 71: tidemark.v1.CriterionPlan.filters:type_name -> tidemark.v1.Tag
+	39, // 72: tidemark.v1.ReadState.head_position:type_name -> tidemark.v1.Position
+	39, // 73: tidemark.v1.ReadState.removed_to:type_name -> tidemark.v1.Position
+	36, // 74: tidemark.v1.GetServerInfoResponse.limits:type_name -> tidemark.v1.Limits
+	35, // 75: tidemark.v1.GetServerInfoResponse.ancestors:type_name -> tidemark.v1.Ancestor
+	1,  // 76: tidemark.v1.EventStore.SaveEvents:input_type -> tidemark.v1.SaveEventsRequest
+	5,  // 77: tidemark.v1.EventStore.SaveEventsStream:input_type -> tidemark.v1.SaveEventsStreamRequest
+	9,  // 78: tidemark.v1.EventStore.GetEvents:input_type -> tidemark.v1.GetEventsRequest
+	11, // 79: tidemark.v1.EventStore.ReadEvents:input_type -> tidemark.v1.ReadEventsRequest
+	13, // 80: tidemark.v1.EventStore.CountEvents:input_type -> tidemark.v1.CountEventsRequest
+	15, // 81: tidemark.v1.EventStore.GetLatestByCriteria:input_type -> tidemark.v1.GetLatestByCriteriaRequest
+	18, // 82: tidemark.v1.EventStore.GetWriteContext:input_type -> tidemark.v1.GetWriteContextRequest
+	20, // 83: tidemark.v1.EventStore.GetWriteResult:input_type -> tidemark.v1.GetWriteResultRequest
+	22, // 84: tidemark.v1.EventStore.GetDependents:input_type -> tidemark.v1.GetDependentsRequest
+	25, // 85: tidemark.v1.EventStore.GetTracking:input_type -> tidemark.v1.GetTrackingRequest
+	27, // 86: tidemark.v1.EventStore.ExplainQuery:input_type -> tidemark.v1.ExplainQueryRequest
+	31, // 87: tidemark.v1.EventStore.Ping:input_type -> tidemark.v1.PingRequest
+	33, // 88: tidemark.v1.EventStore.GetServerInfo:input_type -> tidemark.v1.GetServerInfoRequest
+	4,  // 89: tidemark.v1.EventStore.SaveEvents:output_type -> tidemark.v1.WriteResult
+	6,  // 90: tidemark.v1.EventStore.SaveEventsStream:output_type -> tidemark.v1.SaveEventsStreamResponse
+	10, // 91: tidemark.v1.EventStore.GetEvents:output_type -> tidemark.v1.GetEventsResponse
+	12, // 92: tidemark.v1.EventStore.ReadEvents:output_type -> tidemark.v1.ReadEventsResponse
+	14, // 93: tidemark.v1.EventStore.CountEvents:output_type -> tidemark.v1.CountEventsResponse
+	16, // 94: tidemark.v1.EventStore.GetLatestByCriteria:output_type -> tidemark.v1.GetLatestByCriteriaResponse
+	19, // 95: tidemark.v1.EventStore.GetWriteContext:output_type -> tidemark.v1.GetWriteContextResponse
+	21, // 96: tidemark.v1.EventStore.GetWriteResult:output_type -> tidemark.v1.GetWriteResultResponse
+	23, // 97: tidemark.v1.EventStore.GetDependents:output_type -> tidemark.v1.GetDependentsResponse
+	26, // 98: tidemark.v1.EventStore.GetTracking:output_type -> tidemark.v1.GetTrackingResponse
+	28, // 99: tidemark.v1.EventStore.ExplainQuery:output_type -> tidemark.v1.ExplainQueryResponse
+	32, // 100: tidemark.v1.EventStore.Ping:output_type -> tidemark.v1.PingResponse
+	34, // 101: tidemark.v1.EventStore.GetServerInfo:output_type -> tidemark.v1.GetServerInfoResponse
+	89, // [89:102] is the sub-list for method output_type
+	76, // [76:89] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_event_store_proto_init() }
@@ -3373,18 +3468,18 @@ func file_tidemark_v1_event_store_proto_init() {
 		(*EventToSave_DeliverAtMs)(nil),
 		(*EventToSave_DelayMs)(nil),
 	}
-	file_tidemark_v1_event_store_proto_msgTypes[5].OneofWrappers = []any{
+	file_tidemark_v1_event_store_proto_msgTypes[6].OneofWrappers = []any{
 		(*SaveEventsStreamResponse_Written)(nil),
 		(*SaveEventsStreamResponse_Error)(nil),
 	}
-	file_tidemark_v1_event_store_proto_msgTypes[29].OneofWrappers = []any{}
+	file_tidemark_v1_event_store_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_event_store_proto_rawDesc), len(file_tidemark_v1_event_store_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -516,6 +516,7 @@ type ReadConsistency struct {
 	//	*ReadConsistency_AtLeast
 	//	*ReadConsistency_Local
 	//	*ReadConsistency_AsFreshAs
+	//	*ReadConsistency_Optimistic
 	Level         isReadConsistency_Level `protobuf_oneof:"level"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -594,6 +595,15 @@ func (x *ReadConsistency) GetAsFreshAs() *EarlierRead {
 	return nil
 }
 
+func (x *ReadConsistency) GetOptimistic() *Optimistic {
+	if x != nil {
+		if x, ok := x.Level.(*ReadConsistency_Optimistic); ok {
+			return x.Optimistic
+		}
+	}
+	return nil
+}
+
 type isReadConsistency_Level interface {
 	isReadConsistency_Level()
 }
@@ -619,6 +629,12 @@ type ReadConsistency_AsFreshAs struct {
 	AsFreshAs *EarlierRead `protobuf:"bytes,4,opt,name=as_fresh_as,json=asFreshAs,proto3,oneof"`
 }
 
+type ReadConsistency_Optimistic struct {
+	// For a decision whose append has a `Basis`. A response with a `view_token` may be stale; any other is linearizable.
+	// Only `GetEvents`, and a short `GetLatestByCriteria` of one page, skip the quorum.
+	Optimistic *Optimistic `protobuf:"bytes,5,opt,name=optimistic,proto3,oneof"`
+}
+
 func (*ReadConsistency_Linearizable) isReadConsistency_Level() {}
 
 func (*ReadConsistency_AtLeast) isReadConsistency_Level() {}
@@ -626,6 +642,8 @@ func (*ReadConsistency_AtLeast) isReadConsistency_Level() {}
 func (*ReadConsistency_Local) isReadConsistency_Level() {}
 
 func (*ReadConsistency_AsFreshAs) isReadConsistency_Level() {}
+
+func (*ReadConsistency_Optimistic) isReadConsistency_Level() {}
 
 type Linearizable struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -699,6 +717,42 @@ func (*Local) Descriptor() ([]byte, []int) {
 	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{4}
 }
 
+type Optimistic struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Optimistic) Reset() {
+	*x = Optimistic{}
+	mi := &file_tidemark_v1_types_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Optimistic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Optimistic) ProtoMessage() {}
+
+func (x *Optimistic) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_types_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Optimistic.ProtoReflect.Descriptor instead.
+func (*Optimistic) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{5}
+}
+
 // These fields of the `ReadState` of an earlier read.
 type EarlierRead struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -712,7 +766,7 @@ type EarlierRead struct {
 
 func (x *EarlierRead) Reset() {
 	*x = EarlierRead{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[5]
+	mi := &file_tidemark_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +778,7 @@ func (x *EarlierRead) String() string {
 func (*EarlierRead) ProtoMessage() {}
 
 func (x *EarlierRead) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[5]
+	mi := &file_tidemark_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +791,7 @@ func (x *EarlierRead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRead.ProtoReflect.Descriptor instead.
 func (*EarlierRead) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *EarlierRead) GetAppliedIndex() uint64 {
@@ -782,7 +836,7 @@ type Observation struct {
 
 func (x *Observation) Reset() {
 	*x = Observation{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[6]
+	mi := &file_tidemark_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +848,7 @@ func (x *Observation) String() string {
 func (*Observation) ProtoMessage() {}
 
 func (x *Observation) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[6]
+	mi := &file_tidemark_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -807,7 +861,7 @@ func (x *Observation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observation.ProtoReflect.Descriptor instead.
 func (*Observation) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Observation) GetQuery() *Query {
@@ -843,7 +897,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[7]
+	mi := &file_tidemark_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -855,7 +909,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[7]
+	mi := &file_tidemark_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -868,7 +922,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Query) GetCriteria() []*Criterion {
@@ -895,7 +949,7 @@ type Criterion struct {
 
 func (x *Criterion) Reset() {
 	*x = Criterion{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[8]
+	mi := &file_tidemark_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -907,7 +961,7 @@ func (x *Criterion) String() string {
 func (*Criterion) ProtoMessage() {}
 
 func (x *Criterion) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[8]
+	mi := &file_tidemark_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -920,7 +974,7 @@ func (x *Criterion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Criterion.ProtoReflect.Descriptor instead.
 func (*Criterion) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Criterion) GetTags() []*Tag {
@@ -947,7 +1001,7 @@ type Tag struct {
 
 func (x *Tag) Reset() {
 	*x = Tag{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[9]
+	mi := &file_tidemark_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1013,7 @@ func (x *Tag) String() string {
 func (*Tag) ProtoMessage() {}
 
 func (x *Tag) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[9]
+	mi := &file_tidemark_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1026,7 @@ func (x *Tag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tag.ProtoReflect.Descriptor instead.
 func (*Tag) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Tag) GetKey() string {
@@ -1034,7 +1088,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[10]
+	mi := &file_tidemark_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1100,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[10]
+	mi := &file_tidemark_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1113,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Error) GetCode() int32 {
@@ -1321,7 +1375,7 @@ type InvalidArgument struct {
 
 func (x *InvalidArgument) Reset() {
 	*x = InvalidArgument{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[11]
+	mi := &file_tidemark_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1333,7 +1387,7 @@ func (x *InvalidArgument) String() string {
 func (*InvalidArgument) ProtoMessage() {}
 
 func (x *InvalidArgument) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[11]
+	mi := &file_tidemark_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1346,7 +1400,7 @@ func (x *InvalidArgument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidArgument.ProtoReflect.Descriptor instead.
 func (*InvalidArgument) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *InvalidArgument) GetField() string {
@@ -1397,7 +1451,7 @@ type ContextConflict struct {
 
 func (x *ContextConflict) Reset() {
 	*x = ContextConflict{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[12]
+	mi := &file_tidemark_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1463,7 @@ func (x *ContextConflict) String() string {
 func (*ContextConflict) ProtoMessage() {}
 
 func (x *ContextConflict) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[12]
+	mi := &file_tidemark_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1476,7 @@ func (x *ContextConflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContextConflict.ProtoReflect.Descriptor instead.
 func (*ContextConflict) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ContextConflict) GetObservationIndex() uint32 {
@@ -1463,7 +1517,7 @@ type HistoryRemoved struct {
 
 func (x *HistoryRemoved) Reset() {
 	*x = HistoryRemoved{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[13]
+	mi := &file_tidemark_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1529,7 @@ func (x *HistoryRemoved) String() string {
 func (*HistoryRemoved) ProtoMessage() {}
 
 func (x *HistoryRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[13]
+	mi := &file_tidemark_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1542,7 @@ func (x *HistoryRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRemoved.ProtoReflect.Descriptor instead.
 func (*HistoryRemoved) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryRemoved) GetRemovedTo() *Position {
@@ -1508,7 +1562,7 @@ type HistoryLost struct {
 
 func (x *HistoryLost) Reset() {
 	*x = HistoryLost{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[14]
+	mi := &file_tidemark_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1520,7 +1574,7 @@ func (x *HistoryLost) String() string {
 func (*HistoryLost) ProtoMessage() {}
 
 func (x *HistoryLost) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[14]
+	mi := &file_tidemark_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1533,7 +1587,7 @@ func (x *HistoryLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryLost.ProtoReflect.Descriptor instead.
 func (*HistoryLost) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HistoryLost) GetLastPosition() *Position {
@@ -1556,7 +1610,7 @@ type BoundaryUnavailable struct {
 
 func (x *BoundaryUnavailable) Reset() {
 	*x = BoundaryUnavailable{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[15]
+	mi := &file_tidemark_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1622,7 @@ func (x *BoundaryUnavailable) String() string {
 func (*BoundaryUnavailable) ProtoMessage() {}
 
 func (x *BoundaryUnavailable) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[15]
+	mi := &file_tidemark_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1635,7 @@ func (x *BoundaryUnavailable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BoundaryUnavailable.ProtoReflect.Descriptor instead.
 func (*BoundaryUnavailable) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BoundaryUnavailable) GetBoundary() string {
@@ -1616,7 +1670,7 @@ type LeaderHint struct {
 
 func (x *LeaderHint) Reset() {
 	*x = LeaderHint{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[16]
+	mi := &file_tidemark_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1682,7 @@ func (x *LeaderHint) String() string {
 func (*LeaderHint) ProtoMessage() {}
 
 func (x *LeaderHint) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[16]
+	mi := &file_tidemark_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1695,7 @@ func (x *LeaderHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderHint.ProtoReflect.Descriptor instead.
 func (*LeaderHint) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LeaderHint) GetNodeId() uint64 {
@@ -1673,7 +1727,7 @@ type LimitExceeded struct {
 
 func (x *LimitExceeded) Reset() {
 	*x = LimitExceeded{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[17]
+	mi := &file_tidemark_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1739,7 @@ func (x *LimitExceeded) String() string {
 func (*LimitExceeded) ProtoMessage() {}
 
 func (x *LimitExceeded) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[17]
+	mi := &file_tidemark_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1752,7 @@ func (x *LimitExceeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitExceeded.ProtoReflect.Descriptor instead.
 func (*LimitExceeded) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LimitExceeded) GetLimit() string {
@@ -1746,7 +1800,7 @@ type NotCaughtUp struct {
 
 func (x *NotCaughtUp) Reset() {
 	*x = NotCaughtUp{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[18]
+	mi := &file_tidemark_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +1812,7 @@ func (x *NotCaughtUp) String() string {
 func (*NotCaughtUp) ProtoMessage() {}
 
 func (x *NotCaughtUp) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[18]
+	mi := &file_tidemark_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +1825,7 @@ func (x *NotCaughtUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotCaughtUp.ProtoReflect.Descriptor instead.
 func (*NotCaughtUp) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NotCaughtUp) GetAppliedEventId() uint64 {
@@ -1797,7 +1851,7 @@ type OutcomeUnknown struct {
 
 func (x *OutcomeUnknown) Reset() {
 	*x = OutcomeUnknown{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[19]
+	mi := &file_tidemark_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1809,7 +1863,7 @@ func (x *OutcomeUnknown) String() string {
 func (*OutcomeUnknown) ProtoMessage() {}
 
 func (x *OutcomeUnknown) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[19]
+	mi := &file_tidemark_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1822,7 +1876,7 @@ func (x *OutcomeUnknown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeUnknown.ProtoReflect.Descriptor instead.
 func (*OutcomeUnknown) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *OutcomeUnknown) GetCause() UnknownCause {
@@ -1845,7 +1899,7 @@ type MemberOutdated struct {
 
 func (x *MemberOutdated) Reset() {
 	*x = MemberOutdated{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[20]
+	mi := &file_tidemark_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1857,7 +1911,7 @@ func (x *MemberOutdated) String() string {
 func (*MemberOutdated) ProtoMessage() {}
 
 func (x *MemberOutdated) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[20]
+	mi := &file_tidemark_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,7 +1924,7 @@ func (x *MemberOutdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberOutdated.ProtoReflect.Descriptor instead.
 func (*MemberOutdated) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MemberOutdated) GetNodeId() uint64 {
@@ -1904,7 +1958,7 @@ type Subject struct {
 
 func (x *Subject) Reset() {
 	*x = Subject{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[21]
+	mi := &file_tidemark_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1916,7 +1970,7 @@ func (x *Subject) String() string {
 func (*Subject) ProtoMessage() {}
 
 func (x *Subject) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[21]
+	mi := &file_tidemark_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1929,7 +1983,7 @@ func (x *Subject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subject.ProtoReflect.Descriptor instead.
 func (*Subject) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Subject) GetWhat() string {
@@ -1951,7 +2005,7 @@ type TrackingNotAdvanced struct {
 
 func (x *TrackingNotAdvanced) Reset() {
 	*x = TrackingNotAdvanced{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[22]
+	mi := &file_tidemark_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2017,7 @@ func (x *TrackingNotAdvanced) String() string {
 func (*TrackingNotAdvanced) ProtoMessage() {}
 
 func (x *TrackingNotAdvanced) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[22]
+	mi := &file_tidemark_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2030,7 @@ func (x *TrackingNotAdvanced) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrackingNotAdvanced.ProtoReflect.Descriptor instead.
 func (*TrackingNotAdvanced) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TrackingNotAdvanced) GetSource() string {
@@ -2013,7 +2067,7 @@ type SubscriberBusy struct {
 
 func (x *SubscriberBusy) Reset() {
 	*x = SubscriberBusy{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[23]
+	mi := &file_tidemark_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2079,7 @@ func (x *SubscriberBusy) String() string {
 func (*SubscriberBusy) ProtoMessage() {}
 
 func (x *SubscriberBusy) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[23]
+	mi := &file_tidemark_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2092,7 @@ func (x *SubscriberBusy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberBusy.ProtoReflect.Descriptor instead.
 func (*SubscriberBusy) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SubscriberBusy) GetSubscriberName() string {
@@ -2078,7 +2132,7 @@ type ScanBudgetExceeded struct {
 
 func (x *ScanBudgetExceeded) Reset() {
 	*x = ScanBudgetExceeded{}
-	mi := &file_tidemark_v1_types_proto_msgTypes[24]
+	mi := &file_tidemark_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2144,7 @@ func (x *ScanBudgetExceeded) String() string {
 func (*ScanBudgetExceeded) ProtoMessage() {}
 
 func (x *ScanBudgetExceeded) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_types_proto_msgTypes[24]
+	mi := &file_tidemark_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2157,7 @@ func (x *ScanBudgetExceeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanBudgetExceeded.ProtoReflect.Descriptor instead.
 func (*ScanBudgetExceeded) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ScanBudgetExceeded) GetLimit() string {
@@ -2146,15 +2200,20 @@ const file_tidemark_v1_types_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x04text\x18\x02 \x01(\tH\x00R\x04text\x12\x1a\n" +
 	"\ainteger\x18\x03 \x01(\x03H\x00R\aintegerB\a\n" +
-	"\x05value\"\xf7\x01\n" +
+	"\x05value\"\xb2\x02\n" +
 	"\x0fReadConsistency\x12?\n" +
 	"\flinearizable\x18\x01 \x01(\v2\x19.tidemark.v1.LinearizableH\x00R\flinearizable\x122\n" +
 	"\bat_least\x18\x02 \x01(\v2\x15.tidemark.v1.PositionH\x00R\aatLeast\x12*\n" +
 	"\x05local\x18\x03 \x01(\v2\x12.tidemark.v1.LocalH\x00R\x05local\x12:\n" +
-	"\vas_fresh_as\x18\x04 \x01(\v2\x18.tidemark.v1.EarlierReadH\x00R\tasFreshAsB\a\n" +
+	"\vas_fresh_as\x18\x04 \x01(\v2\x18.tidemark.v1.EarlierReadH\x00R\tasFreshAs\x129\n" +
+	"\n" +
+	"optimistic\x18\x05 \x01(\v2\x17.tidemark.v1.OptimisticH\x00R\n" +
+	"optimisticB\a\n" +
 	"\x05level\"\x0e\n" +
 	"\fLinearizable\"\a\n" +
-	"\x05Local\"\x9e\x01\n" +
+	"\x05Local\"\f\n" +
+	"\n" +
+	"Optimistic\"\x9e\x01\n" +
 	"\vEarlierRead\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12(\n" +
 	"\x10applied_event_id\x18\x02 \x01(\x04R\x0eappliedEventId\x12\x19\n" +
@@ -2319,7 +2378,7 @@ func file_tidemark_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemark_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_tidemark_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_tidemark_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_tidemark_v1_types_proto_goTypes = []any{
 	(Direction)(0),              // 0: tidemark.v1.Direction
 	(Reason)(0),                 // 1: tidemark.v1.Reason
@@ -2330,63 +2389,65 @@ var file_tidemark_v1_types_proto_goTypes = []any{
 	(*ReadConsistency)(nil),     // 6: tidemark.v1.ReadConsistency
 	(*Linearizable)(nil),        // 7: tidemark.v1.Linearizable
 	(*Local)(nil),               // 8: tidemark.v1.Local
-	(*EarlierRead)(nil),         // 9: tidemark.v1.EarlierRead
-	(*Observation)(nil),         // 10: tidemark.v1.Observation
-	(*Query)(nil),               // 11: tidemark.v1.Query
-	(*Criterion)(nil),           // 12: tidemark.v1.Criterion
-	(*Tag)(nil),                 // 13: tidemark.v1.Tag
-	(*Error)(nil),               // 14: tidemark.v1.Error
-	(*InvalidArgument)(nil),     // 15: tidemark.v1.InvalidArgument
-	(*ContextConflict)(nil),     // 16: tidemark.v1.ContextConflict
-	(*HistoryRemoved)(nil),      // 17: tidemark.v1.HistoryRemoved
-	(*HistoryLost)(nil),         // 18: tidemark.v1.HistoryLost
-	(*BoundaryUnavailable)(nil), // 19: tidemark.v1.BoundaryUnavailable
-	(*LeaderHint)(nil),          // 20: tidemark.v1.LeaderHint
-	(*LimitExceeded)(nil),       // 21: tidemark.v1.LimitExceeded
-	(*NotCaughtUp)(nil),         // 22: tidemark.v1.NotCaughtUp
-	(*OutcomeUnknown)(nil),      // 23: tidemark.v1.OutcomeUnknown
-	(*MemberOutdated)(nil),      // 24: tidemark.v1.MemberOutdated
-	(*Subject)(nil),             // 25: tidemark.v1.Subject
-	(*TrackingNotAdvanced)(nil), // 26: tidemark.v1.TrackingNotAdvanced
-	(*SubscriberBusy)(nil),      // 27: tidemark.v1.SubscriberBusy
-	(*ScanBudgetExceeded)(nil),  // 28: tidemark.v1.ScanBudgetExceeded
+	(*Optimistic)(nil),          // 9: tidemark.v1.Optimistic
+	(*EarlierRead)(nil),         // 10: tidemark.v1.EarlierRead
+	(*Observation)(nil),         // 11: tidemark.v1.Observation
+	(*Query)(nil),               // 12: tidemark.v1.Query
+	(*Criterion)(nil),           // 13: tidemark.v1.Criterion
+	(*Tag)(nil),                 // 14: tidemark.v1.Tag
+	(*Error)(nil),               // 15: tidemark.v1.Error
+	(*InvalidArgument)(nil),     // 16: tidemark.v1.InvalidArgument
+	(*ContextConflict)(nil),     // 17: tidemark.v1.ContextConflict
+	(*HistoryRemoved)(nil),      // 18: tidemark.v1.HistoryRemoved
+	(*HistoryLost)(nil),         // 19: tidemark.v1.HistoryLost
+	(*BoundaryUnavailable)(nil), // 20: tidemark.v1.BoundaryUnavailable
+	(*LeaderHint)(nil),          // 21: tidemark.v1.LeaderHint
+	(*LimitExceeded)(nil),       // 22: tidemark.v1.LimitExceeded
+	(*NotCaughtUp)(nil),         // 23: tidemark.v1.NotCaughtUp
+	(*OutcomeUnknown)(nil),      // 24: tidemark.v1.OutcomeUnknown
+	(*MemberOutdated)(nil),      // 25: tidemark.v1.MemberOutdated
+	(*Subject)(nil),             // 26: tidemark.v1.Subject
+	(*TrackingNotAdvanced)(nil), // 27: tidemark.v1.TrackingNotAdvanced
+	(*SubscriberBusy)(nil),      // 28: tidemark.v1.SubscriberBusy
+	(*ScanBudgetExceeded)(nil),  // 29: tidemark.v1.ScanBudgetExceeded
 }
 var file_tidemark_v1_types_proto_depIdxs = []int32{
 	7,  // 0: tidemark.v1.ReadConsistency.linearizable:type_name -> tidemark.v1.Linearizable
 	4,  // 1: tidemark.v1.ReadConsistency.at_least:type_name -> tidemark.v1.Position
 	8,  // 2: tidemark.v1.ReadConsistency.local:type_name -> tidemark.v1.Local
-	9,  // 3: tidemark.v1.ReadConsistency.as_fresh_as:type_name -> tidemark.v1.EarlierRead
-	11, // 4: tidemark.v1.Observation.query:type_name -> tidemark.v1.Query
-	4,  // 5: tidemark.v1.Observation.position:type_name -> tidemark.v1.Position
-	4,  // 6: tidemark.v1.Observation.after:type_name -> tidemark.v1.Position
-	12, // 7: tidemark.v1.Query.criteria:type_name -> tidemark.v1.Criterion
-	13, // 8: tidemark.v1.Criterion.tags:type_name -> tidemark.v1.Tag
-	1,  // 9: tidemark.v1.Error.reason:type_name -> tidemark.v1.Reason
-	15, // 10: tidemark.v1.Error.invalid_argument:type_name -> tidemark.v1.InvalidArgument
-	16, // 11: tidemark.v1.Error.context_conflict:type_name -> tidemark.v1.ContextConflict
-	19, // 12: tidemark.v1.Error.boundary_unavailable:type_name -> tidemark.v1.BoundaryUnavailable
-	20, // 13: tidemark.v1.Error.leader_hint:type_name -> tidemark.v1.LeaderHint
-	21, // 14: tidemark.v1.Error.limit_exceeded:type_name -> tidemark.v1.LimitExceeded
-	22, // 15: tidemark.v1.Error.not_caught_up:type_name -> tidemark.v1.NotCaughtUp
-	23, // 16: tidemark.v1.Error.outcome_unknown:type_name -> tidemark.v1.OutcomeUnknown
-	25, // 17: tidemark.v1.Error.subject:type_name -> tidemark.v1.Subject
-	26, // 18: tidemark.v1.Error.tracking_not_advanced:type_name -> tidemark.v1.TrackingNotAdvanced
-	28, // 19: tidemark.v1.Error.scan_budget_exceeded:type_name -> tidemark.v1.ScanBudgetExceeded
-	27, // 20: tidemark.v1.Error.subscriber_busy:type_name -> tidemark.v1.SubscriberBusy
-	24, // 21: tidemark.v1.Error.member_outdated:type_name -> tidemark.v1.MemberOutdated
-	17, // 22: tidemark.v1.Error.history_removed:type_name -> tidemark.v1.HistoryRemoved
-	18, // 23: tidemark.v1.Error.history_lost:type_name -> tidemark.v1.HistoryLost
-	4,  // 24: tidemark.v1.ContextConflict.expected:type_name -> tidemark.v1.Position
-	4,  // 25: tidemark.v1.ContextConflict.actual:type_name -> tidemark.v1.Position
-	4,  // 26: tidemark.v1.HistoryRemoved.removed_to:type_name -> tidemark.v1.Position
-	4,  // 27: tidemark.v1.HistoryLost.last_position:type_name -> tidemark.v1.Position
-	2,  // 28: tidemark.v1.LimitExceeded.kind:type_name -> tidemark.v1.LimitKind
-	3,  // 29: tidemark.v1.OutcomeUnknown.cause:type_name -> tidemark.v1.UnknownCause
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	10, // 3: tidemark.v1.ReadConsistency.as_fresh_as:type_name -> tidemark.v1.EarlierRead
+	9,  // 4: tidemark.v1.ReadConsistency.optimistic:type_name -> tidemark.v1.Optimistic
+	12, // 5: tidemark.v1.Observation.query:type_name -> tidemark.v1.Query
+	4,  // 6: tidemark.v1.Observation.position:type_name -> tidemark.v1.Position
+	4,  // 7: tidemark.v1.Observation.after:type_name -> tidemark.v1.Position
+	13, // 8: tidemark.v1.Query.criteria:type_name -> tidemark.v1.Criterion
+	14, // 9: tidemark.v1.Criterion.tags:type_name -> tidemark.v1.Tag
+	1,  // 10: tidemark.v1.Error.reason:type_name -> tidemark.v1.Reason
+	16, // 11: tidemark.v1.Error.invalid_argument:type_name -> tidemark.v1.InvalidArgument
+	17, // 12: tidemark.v1.Error.context_conflict:type_name -> tidemark.v1.ContextConflict
+	20, // 13: tidemark.v1.Error.boundary_unavailable:type_name -> tidemark.v1.BoundaryUnavailable
+	21, // 14: tidemark.v1.Error.leader_hint:type_name -> tidemark.v1.LeaderHint
+	22, // 15: tidemark.v1.Error.limit_exceeded:type_name -> tidemark.v1.LimitExceeded
+	23, // 16: tidemark.v1.Error.not_caught_up:type_name -> tidemark.v1.NotCaughtUp
+	24, // 17: tidemark.v1.Error.outcome_unknown:type_name -> tidemark.v1.OutcomeUnknown
+	26, // 18: tidemark.v1.Error.subject:type_name -> tidemark.v1.Subject
+	27, // 19: tidemark.v1.Error.tracking_not_advanced:type_name -> tidemark.v1.TrackingNotAdvanced
+	29, // 20: tidemark.v1.Error.scan_budget_exceeded:type_name -> tidemark.v1.ScanBudgetExceeded
+	28, // 21: tidemark.v1.Error.subscriber_busy:type_name -> tidemark.v1.SubscriberBusy
+	25, // 22: tidemark.v1.Error.member_outdated:type_name -> tidemark.v1.MemberOutdated
+	18, // 23: tidemark.v1.Error.history_removed:type_name -> tidemark.v1.HistoryRemoved
+	19, // 24: tidemark.v1.Error.history_lost:type_name -> tidemark.v1.HistoryLost
+	4,  // 25: tidemark.v1.ContextConflict.expected:type_name -> tidemark.v1.Position
+	4,  // 26: tidemark.v1.ContextConflict.actual:type_name -> tidemark.v1.Position
+	4,  // 27: tidemark.v1.HistoryRemoved.removed_to:type_name -> tidemark.v1.Position
+	4,  // 28: tidemark.v1.HistoryLost.last_position:type_name -> tidemark.v1.Position
+	2,  // 29: tidemark.v1.LimitExceeded.kind:type_name -> tidemark.v1.LimitKind
+	3,  // 30: tidemark.v1.OutcomeUnknown.cause:type_name -> tidemark.v1.UnknownCause
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_types_proto_init() }
@@ -2403,8 +2464,9 @@ func file_tidemark_v1_types_proto_init() {
 		(*ReadConsistency_AtLeast)(nil),
 		(*ReadConsistency_Local)(nil),
 		(*ReadConsistency_AsFreshAs)(nil),
+		(*ReadConsistency_Optimistic)(nil),
 	}
-	file_tidemark_v1_types_proto_msgTypes[10].OneofWrappers = []any{
+	file_tidemark_v1_types_proto_msgTypes[11].OneofWrappers = []any{
 		(*Error_InvalidArgument)(nil),
 		(*Error_ContextConflict)(nil),
 		(*Error_BoundaryUnavailable)(nil),
@@ -2420,14 +2482,14 @@ func file_tidemark_v1_types_proto_init() {
 		(*Error_HistoryRemoved)(nil),
 		(*Error_HistoryLost)(nil),
 	}
-	file_tidemark_v1_types_proto_msgTypes[11].OneofWrappers = []any{}
+	file_tidemark_v1_types_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_types_proto_rawDesc), len(file_tidemark_v1_types_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

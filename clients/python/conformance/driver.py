@@ -149,7 +149,9 @@ class Driver:
             tm.latest(query(one["query"])) if one.get("latest") else query(one["query"]) for one in command["facts"]
         ]
         options = {
-            name: command[name] for name in ["attempts_max", "events_max", "key", "fingerprint"] if name in command
+            name: command[name]
+            for name in ["attempts_max", "events_max", "optimistic", "key", "fingerprint"]
+            if name in command
         }
         decided = await self.clients[command["client"]].decide(command["boundary"], facts, decide, **options)
         return {"attempts": decided.attempts} | (shown_written(decided.written) if decided.written else {})

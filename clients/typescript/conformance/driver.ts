@@ -41,6 +41,7 @@ interface Command {
   facts: { query: WrittenQuery; latest?: boolean }[];
   attemptsMax?: number;
   eventsMax?: number;
+  optimistic?: boolean;
   after?: string;
   name?: string;
   resume?: boolean;
@@ -138,7 +139,10 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
     return { events, context_position: reader.contextPosition };
   },
 
-  async decide({ id, client, boundary, facts, attemptsMax, eventsMax, key, fingerprint, events: given }, signal) {
+  async decide(
+    { id, client, boundary, facts, attemptsMax, eventsMax, optimistic, key, fingerprint, events: given },
+    signal,
+  ) {
     const decideOn = async ({ attempt, found, events }: tm.DecisionContext) => {
       if (given) return given.map(newEvent);
       const seen = found.map((one) => one.events.map(shownEvent));
@@ -147,7 +151,7 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
       return reply.events.map(newEvent);
     };
     const all = facts.map((one) => (one.latest ? tm.latest(query(one.query)) : query(one.query)));
-    const options = { attemptsMax, eventsMax, key, fingerprint, signal };
+    const options = { attemptsMax, eventsMax, optimistic, key, fingerprint, signal };
     const { written, attempts } = await known(clients, client).decide(boundary, all, decideOn, options);
     return { ...(written && shownWritten(written)), attempts };
   },

@@ -3,7 +3,7 @@
 import { toBinary } from "@bufbuild/protobuf";
 import { status } from "@grpc/grpc-js";
 import { Attempts, type Cluster } from "./cluster.js";
-import { ApiError, ConflictError, ContendedError } from "./errors.js";
+import { ApiError, ConflictError, ContendedError, OutcomeUnknownError, UnavailableError } from "./errors.js";
 import { type Event, listOf, type NewEvent, type Tracking, type Written, writtenOf } from "./events.js";
 import { asFreshAs, FactReader, onStream, type Reading } from "./facts/reading.js";
 import { eventsOf, type Facts, type Found, queryOf } from "./facts.js";
@@ -62,6 +62,12 @@ export interface DecideOptions extends Cancellable {
   attemptsMax?: number;
   /** The events that one attempt may read into memory. Default 100,000. */
   eventsMax?: number;
+  /**
+   * Decides first on the state of one node, which saves a round trip between the members. The events are saved only if
+   * that state is still current. Any other result is discarded, and the decision is made as usual. So the function may
+   * see a stale state, runs twice for a refusal, and also runs for a known `key`. Off by default.
+   */
+  optimistic?: boolean;
 }
 
 export interface Question {
@@ -88,12 +94,30 @@ export class Decider {
     const { requestTimeoutMs } = this.cluster.settings;
     const queryKeys = () => facts.map((each) => `${boundary} query ${bytesOf(each)}`);
     const reading = { cluster: this.cluster, boundary, options: { signal }, bond: new Bond() };
-    const reader = new FactReader(reading, facts, options.eventsMax ?? EVENTS_MAX);
+    const newReader = () => new FactReader({ ...reading }, facts, options.eventsMax ?? EVENTS_MAX);
+    let reader = newReader();
     let turn: Turn | undefined;
     let giveUpAt: number | undefined;
     let pauseFactor = 1;
     try {
       if (!this.turns.isEmpty) turn = await this.turns.join(queryKeys(), now() + requestTimeoutMs, signal);
+      if (options.optimistic) {
+        // Only an append validates the view, so no other result counts.
+        const decideOn = (seen: DecisionContext) =>
+          Promise.resolve(seen)
+            .then(question.decideOn)
+            .catch(() => undefined);
+        try {
+          reader.reading.isOptimistic = true;
+          const written = await this.attempt({ ...question, decideOn }, reader, 1);
+          if (written && !(written instanceof ConflictError)) return { written, attempts: 1 };
+          reader.reading.isOptimistic = false;
+        } catch (error) {
+          if (error instanceof OutcomeUnknownError || error instanceof UnavailableError || signal?.aborted) throw error;
+          // A read that failed halfway cannot be continued.
+          reader = newReader();
+        }
+      }
       for (let attempt = 1; ; attempt++) {
         const began = now();
         const result = await this.attempt(question, reader, attempt);
@@ -138,7 +162,8 @@ export class Decider {
     const events = listOf((await decideOn({ events: eventsOf(found), found, attempt })) ?? []);
     if (events.length === 0) return undefined;
     try {
-      return await this.saver.save(boundary, events, { observe, tracking, key, signal }, { bond, fingerprint });
+      const basis = reader.basis();
+      return await this.saver.save(boundary, events, { observe, tracking, key, signal }, { bond, fingerprint, basis });
     } catch (error) {
       if (error instanceof ConflictError) return error;
       const isTaken = error instanceof ApiError && error.reason === "IDEMPOTENCY_KEY_REUSED";
@@ -154,7 +179,7 @@ export class Decider {
     view?: v1.ReadState,
   ): Promise<Written | undefined> {
     const { key, fingerprint, signal } = options;
-    if (key === undefined) return undefined;
+    if (key === undefined || reading.isOptimistic) return undefined;
     try {
       const { bond } = reading;
       const request = { boundary, idempotencyKey: key, fingerprint, consistency: asFreshAs(view) };

@@ -69,7 +69,7 @@ export class Saver {
     boundary: string,
     given: NewEvent | readonly NewEvent[],
     options: SaveOptions,
-    decision?: { bond: Bond; fingerprint: string | undefined },
+    decision?: { bond: Bond; fingerprint: string | undefined; basis: v1.Basis | undefined },
   ): Promise<Written> {
     checkNames("save", options);
     const { observe: observed = [], tracking } = options;
@@ -79,6 +79,7 @@ export class Saver {
       events: events.map(eventMessage),
       consistency: observe.map(observationMessage),
       fingerprint: decision?.fingerprint,
+      basis: decision?.basis,
       tracking: tracking && { source: tracking.source, position: BigInt(tracking.position) },
     });
     if (!decision && hasRequestContext()) {

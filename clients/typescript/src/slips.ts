@@ -76,7 +76,7 @@ const PLACES = {
   decide: place(
     "the options of decide()",
     ["tracking", "fingerprint"],
-    ["key", "attemptsMax", "eventsMax", "signal"],
+    ["key", "attemptsMax", "eventsMax", "optimistic", "signal"],
     FACTS,
     [CONDITION, FACTS],
     [LOOSE_CONDITION, FACTS],

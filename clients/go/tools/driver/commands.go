@@ -39,6 +39,7 @@ type command struct {
 	EventsMax   *int `json:"events_max"`
 	Name, Group string
 	Resume      bool
+	Optimistic  bool
 	Create      *writtenGroup
 	Concurrency int
 	GraceMs     int `json:"grace_ms"`
@@ -164,6 +165,9 @@ func (d *driver) decide(ctx context.Context, l line) (object, error) {
 	}
 	if l.AttemptsMax != nil {
 		options = append(options, tidemark.MaxAttempts(*l.AttemptsMax))
+	}
+	if l.Optimistic {
+		options = append(options, tidemark.Optimistic())
 	}
 	if l.EventsMax != nil {
 		options = append(options, tidemark.MaxEvents(*l.EventsMax))

@@ -179,6 +179,7 @@ class AsyncClient(AsyncCalls):
         fingerprint: str | None = None,
         attempts_max: int | None = None,
         events_max: int = EVENTS_MAX,
+        optimistic: bool = False,
     ) -> Decided:
         """Reads the facts, calls `decide`, and saves the events that it returns if the facts still hold.
 
@@ -190,18 +191,25 @@ class AsyncClient(AsyncCalls):
         raises `ApiError` with the reason `IDEMPOTENCY_KEY_REUSED`. Without it, the client only warns if the first save
         had another condition.
 
+        `optimistic` decides first on the state of one node, which saves a round trip between the members. The events
+        are saved only if that state is still current. Any other result is discarded, and the decision is made as usual.
+        So `decide` may see a stale state, runs twice for a refusal, and also runs for a known `key`.
+
         Raises `ContendedError` after `attempts_max` conflicts, or by default if they go on for
         `request_timeout`; `TooManyEventsError` if more than `events_max` events match; and the errors of `save`.
         """
         decider = Decider(self._cluster, boundary, facts, tracking, key, fingerprint, attempts_max, events_max)
         async with decider.reader.snapshots:
             try:
-                step = await decider.begin()
+                step = await decider.begin(optimistic)
                 while isinstance(step, DecisionContext):
-                    decision = decide(step)
-                    save = decider.save_of(await decision if inspect.isawaitable(decision) else decision)
+                    save = refusal = None
+                    with decider.deciding():
+                        decision = decide(step)
+                        save = decider.save_of(await decision if inspect.isawaitable(decision) else decision)
                     try:
-                        return decider.decided(None if save is None else await self._saver.save(save))
+                        if save is not None:
+                            return decider.decided(await self._saver.save(save))
                     except ApiError as error:
                         refusal = error
                     step = await decider.go_on(refusal)

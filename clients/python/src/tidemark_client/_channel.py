@@ -98,7 +98,8 @@ class Connector:
             # A channel that replaces a silent one must not get the same connection.
             ("grpc.use_local_subchannel_pool", 1),
             ("grpc.initial_reconnect_backoff_ms", 100),
-            ("grpc.max_reconnect_backoff_ms", 1000),
+            # Calls fail at once during this pause, so it must not outlast that between two attempts.
+            ("grpc.max_reconnect_backoff_ms", 200),
             ("grpc.dns_min_time_between_resolutions_ms", 1000),
         ]
 

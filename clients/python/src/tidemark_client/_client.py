@@ -258,6 +258,7 @@ class Client(BlockingCalls):
         fingerprint: str | None = None,
         attempts_max: int | None = None,
         events_max: int = EVENTS_MAX,
+        optimistic: bool = False,
     ) -> Decided:
         """Reads the facts, calls `decide` in this thread, and saves the events that it returns if the facts still hold.
 
@@ -266,11 +267,14 @@ class Client(BlockingCalls):
         decider = Decider(self._client._cluster, boundary, facts, tracking, key, fingerprint, attempts_max, events_max)
         with decider.reader.snapshots:
             try:
-                step = self._loop.run(decider.begin())
+                step = self._loop.run(decider.begin(optimistic))
                 while isinstance(step, DecisionContext):
-                    save = decider.save_of(decide(step))
+                    save = refusal = None
+                    with decider.deciding():
+                        save = decider.save_of(decide(step))
                     try:
-                        return decider.decided(None if save is None else self._saver.save(save, None))
+                        if save is not None:
+                            return decider.decided(self._saver.save(save, None))
                     except ApiError as error:
                         refusal = error
                     step = self._loop.run(decider.go_on(refusal))

@@ -4,13 +4,14 @@ import asyncio
 import inspect
 import random
 from collections.abc import Hashable, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from time import monotonic
 from typing import TypeAlias
 
 from tidemark_client import v1
 from tidemark_client._cluster import Cluster
-from tidemark_client._errors import ApiError, ConflictError, ContendedError
+from tidemark_client._errors import ApiError, ConflictError, ContendedError, UnavailableError
 from tidemark_client._events import Event, Observation, Tracking, Written, written_of
 from tidemark_client._facts import FactReader, Facts, Found, as_fresh_as, query_of
 from tidemark_client._position import NOTHING, START
@@ -91,15 +92,31 @@ class Decider:
         self._deadline: float | None = None
         self._place: tuple[Queue, asyncio.Future[None]] | None = None
 
-    async def begin(self) -> DecisionContext | Decided:
+    async def begin(self, is_optimistic: bool) -> DecisionContext | Decided:
         """The first attempt, or the result that the key already has."""
         self._cluster.enter()
         if queue := self._cluster.turns.find(map(self._name_of, self._facts)):
             await self._wait_in(queue)
-        return await self._read()
+        self.reader.is_optimistic = is_optimistic
+        try:
+            return await self._read()
+        except Exception as error:
+            if not is_optimistic or isinstance(error, UnavailableError):
+                raise
+        self.reader.forget()
+        return await self.go_on(None)
 
-    async def go_on(self, refusal: ApiError) -> DecisionContext | Decided:
-        """What follows a save that was refused."""
+    def deciding(self) -> AbstractContextManager[None]:
+        return suppress(Exception) if self.reader.is_optimistic else nullcontext()
+
+    async def go_on(self, refusal: ApiError | None) -> DecisionContext | Decided:
+        """What follows an attempt that has saved nothing."""
+        if self.reader.is_optimistic:
+            # Only an append validates the view, so no other result counts.
+            self.reader.is_optimistic, self._attempts = False, 0
+            return await self._read()
+        if refusal is None:
+            return self.decided(None)
         if refusal.reason == "IDEMPOTENCY_KEY_REUSED" and (decided := await self._look_up()):
             return decided
         if not isinstance(refusal, ConflictError):
@@ -130,6 +147,8 @@ class Decider:
             return None
         save = save_message(self._boundary, events, self._observations, self._tracking, self._key)
         save.fingerprint = self._fingerprint
+        if basis := self.reader.basis():
+            save.basis.CopyFrom(basis)
         stamp(save)
         return save
 
@@ -161,7 +180,7 @@ class Decider:
         return await self._look_up(self.reader.first) or DecisionContext(found, self._attempts)
 
     async def _look_up(self, view: v1.ReadState | None = None) -> Decided | None:
-        if self._key is None:
+        if self._key is None or self.reader.is_optimistic:
             return None
         answer = await look_up(self._cluster, self._boundary, self._key, self._fingerprint, as_fresh_as(view))
         if not answer.HasField("written"):

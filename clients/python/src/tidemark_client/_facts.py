@@ -1,6 +1,7 @@
 """Reads the facts of a decision, all as of one position."""
 
 import asyncio
+import math
 from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
@@ -25,6 +26,7 @@ from tidemark_client._topology import is_about_caller
 _FULL_PAGE = 2**32 - 1
 _FEW_EVENTS = 128
 _END = Position(2**63, 0)
+_OPTIMISTIC = v1.ReadConsistency(optimistic=v1.Optimistic())
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +85,27 @@ class FactReader:
         self.snapshots = Snapshots(cluster, self._kept)
         self.first: v1.ReadState | None = None
         """The view that has fixed the position of the latest attempt."""
+        self.is_optimistic = False
+        """Skips the barrier, if the cluster can check the basis of an append (ADR 060)."""
+
+    def basis(self) -> v1.Basis | None:
+        """`None` if the latest attempt has read linearizably."""
+        if not (self.is_optimistic and self.first and self.first.HasField("view_token")):
+            return None
+        marks = [history.mark for history in self._histories if history.mark.first != NOTHING]
+        return v1.Basis(
+            view_token=self.first.view_token,
+            first_position=position_message(min(mark.first for mark in marks)) if marks else None,
+            expires_at_ms=min((int(mark.expires_ms) for mark in marks if mark.expires_ms < math.inf), default=0),
+        )
+
+    def forget(self) -> None:
+        """A read that failed halfway cannot be continued."""
+        for history in self._histories:
+            history.mark.origin = ""
+
+    def _consistency(self) -> v1.ReadConsistency | None:
+        return _OPTIMISTIC if self.is_optimistic and not self.first else as_fresh_as(self.first)
 
     async def read(self) -> list[Found]:
         deadline, attempts = self._cluster.deadline_after(None), 0
@@ -136,7 +159,8 @@ class FactReader:
     async def _read_one(self, index: int) -> tuple[Found, v1.ReadState]:
         facts, history = self._facts[index], self._histories[index]
         if isinstance(facts, Latest):
-            found, view = await read_latest(self._cluster, self._boundary, facts.query, self.first, self._until)
+            until = min(self._until, _head(self.first) if self.first else _END)
+            found, view = await read_latest(self._cluster, self._boundary, facts.query, self._consistency(), until)
             if found.position > self._until:
                 why = "the node cannot read the latest match as of an earlier position: upgrade it"
                 raise ApiError(
@@ -158,8 +182,10 @@ class FactReader:
             continues = history.mark.continues_in(seen, events)
             if continues and not (self._add(history, events, seen) and page.has_more):
                 return seen
-            if not (continues and history.mark.origin):
+            if not ((continues or self.is_optimistic) and history.mark.origin):
                 history.clear()
+        # A lagging node must neither replace a cached state nor fill a snapshot.
+        seen = None if self.is_optimistic else seen
         async with history.shared() if isinstance(history, Folding) and self._kept else nullcontext():
             while (view := await self._read_rest(query, history, seen)) is None:
                 history.clear()
@@ -172,7 +198,7 @@ class FactReader:
             query=query,
             from_position=history.mark.next(),
             count=_FEW_EVENTS,
-            consistency=as_fresh_as(self.first),
+            consistency=self._consistency(),
         )
         try:
             return await read_page(self._cluster, request)
@@ -233,16 +259,16 @@ def as_fresh_as(view: v1.ReadState | None) -> v1.ReadConsistency | None:
 
 
 async def read_latest(
-    cluster: Cluster, boundary: str, query: QueryLike, first: v1.ReadState | None = None, until: Position = _END
+    cluster: Cluster, boundary: str, query: QueryLike, level: v1.ReadConsistency | None = None, until: Position = _END
 ) -> tuple[Found, v1.ReadState]:
-    wanted, until = query_message(query), min(until, _head(first) if first else _END)
+    wanted = query_message(query)
     request = v1.GetLatestByCriteriaRequest(
         boundary=boundary,
         criteria=wanted.criteria,
         text=wanted.text,
         count=_FULL_PAGE,
         until_position=position_message(until) if until < _END else None,
-        consistency=as_fresh_as(first),
+        consistency=level,
     )
 
     async def ask() -> v1.GetLatestByCriteriaResponse:

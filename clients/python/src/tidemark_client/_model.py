@@ -25,6 +25,7 @@ class ExecuteOptions(TypedDict, total=False):
     tracking: Tracking | None
     attempts_max: int | None
     events_max: int
+    optimistic: bool
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,7 @@ import { type Event, eventOf } from "../events.js";
 import { eventsOf, type Facts, type Found, Latest } from "../facts.js";
 import type { Bond } from "../identity.js";
 import type { CallOptions } from "../options.js";
-import { type Position, positionMessage, positionOf } from "../position.js";
+import { NOTHING, type Position, positionMessage, positionOf } from "../position.js";
 import { type QueryLike, queryMessage } from "../query.js";
 import { following, Reader } from "../reader.js";
 import { encode } from "../transport/node.js";
@@ -22,12 +22,15 @@ const FULL_PAGE = 2 ** 32 - 1;
 const FEW_EVENTS = 128;
 const STREAM_REQUEST_BYTES_MAX = 4096;
 const NO_VIEW = create(v1.ReadStateSchema);
+const OPTIMISTIC = create(v1.ReadConsistencySchema, { level: { case: "optimistic", value: {} } });
 
 export interface Reading {
   cluster: Cluster;
   boundary: string;
   options: CallOptions;
   bond: Bond;
+  /** Skips the barrier, if the cluster can check the basis of an append (ADR 060). */
+  isOptimistic?: boolean;
 }
 
 interface Read {
@@ -82,6 +85,17 @@ export class FactReader {
     return found;
   }
 
+  /** Gives nothing if the latest attempt has read linearizably. */
+  basis(): v1.Basis | undefined {
+    const viewToken = this.first?.viewToken;
+    if (!this.reading.isOptimistic || viewToken === undefined) return undefined;
+    const marks = this.parts.map(({ history }) => history.mark);
+    const firsts = marks.map(({ first }) => first).filter((first) => !first.equals(NOTHING));
+    const firstPosition = positionMessage(firsts.sort((one, other) => one.compare(other))[0]);
+    const expiry = Math.min(...marks.map(({ expiresMs }) => expiresMs));
+    return create(v1.BasisSchema, { viewToken, firstPosition, expiresAtMs: BigInt(expiry < Infinity ? expiry : 0) });
+  }
+
   /** Gives nothing if the reads do not show one state. */
   private async readOneState(): Promise<Found[] | undefined> {
     const { parts } = this;
@@ -127,7 +141,7 @@ export class FactReader {
       query: queryMessage(query),
       fromPosition: positionMessage(following(history.mark.after)),
       count: FEW_EVENTS,
-      consistency: asFreshAs(seen),
+      consistency: consistencyOf(this.reading, seen),
     });
     const small = await onStream(this.reading, "read", request);
     if (small?.case === "page") {
@@ -136,8 +150,10 @@ export class FactReader {
       const events = batch?.events.map(eventOf) ?? [];
       const continues = history.mark.continuesIn(seen, events);
       if (continues && !((await this.add(history, events, seen)) && nextPosition)) return seen;
-      if (!continues || history.mark.origin === "") history.clear();
+      if (!(continues || this.reading.isOptimistic) || history.mark.origin === "") history.clear();
     }
+    // A lagging node must neither replace a cached state nor fill a snapshot.
+    if (this.reading.isOptimistic) seen = undefined;
     const readLong = async () => {
       for (; ; history.clear()) {
         const view = await this.readRest(query, history, seen);
@@ -185,6 +201,10 @@ function isWithin(position: Position, { headPosition }: v1.ReadState): boolean {
   return !headPosition || position.compare(positionOf(headPosition)) <= 0;
 }
 
+function consistencyOf({ isOptimistic }: Reading, first?: v1.ReadState): v1.ReadConsistency | undefined {
+  return isOptimistic && !first ? OPTIMISTIC : asFreshAs(first);
+}
+
 /** Nothing, which is linearizable, without an earlier view. */
 export function asFreshAs(view: v1.ReadState | undefined): v1.ReadConsistency | undefined {
   if (view?.clusterDigest === undefined) return undefined;
@@ -223,7 +243,7 @@ export async function readLatest(
   const { cluster, boundary, options, bond } = reading;
   const { criteria, text } = queryMessage(query);
   const untilPosition = positionMessage(until) ?? first?.headPosition;
-  const request = { boundary, criteria, text, untilPosition, consistency: asFreshAs(first) };
+  const request = { boundary, criteria, text, untilPosition, consistency: consistencyOf(reading, first) };
   const ask = (fromIndex: number, count: number) =>
     new Attempts(cluster, options, bond).unary(v1.EventStore.method.getLatestByCriteria, {
       ...request,

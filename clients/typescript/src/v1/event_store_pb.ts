@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/event_store.proto.
  */
 export const file_tidemark_v1_event_store: GenFile = /*@__PURE__*/
-  fileDesc("Ch10aWRlbWFyay92MS9ldmVudF9zdG9yZS5wcm90bxILdGlkZW1hcmsudjEimQIKC0V2ZW50VG9TYXZlEhAKCGV2ZW50X2lkGAEgASgJEhIKCmV2ZW50X3R5cGUYAiABKAkSDAoEZGF0YRgDIAEoDBIQCghtZXRhZGF0YRgEIAEoDBIUCgxjb250ZW50X3R5cGUYBSABKAkSKgoKYXR0cmlidXRlcxgGIAMoCzIWLnRpZGVtYXJrLnYxLkF0dHJpYnV0ZRIXCg1kZWxpdmVyX2F0X21zGAcgASgDSAASEgoIZGVsYXlfbXMYCCABKARIABITCgZ0dGxfbXMYCSABKARIAYgBARIpCgdmaXJlX2lmGAogAygLMhgudGlkZW1hcmsudjEuT2JzZXJ2YXRpb25CCgoIZGVsaXZlcnlCCQoHX3R0bF9tcyL+AQoRU2F2ZUV2ZW50c1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSKAoGZXZlbnRzGAIgAygLMhgudGlkZW1hcmsudjEuRXZlbnRUb1NhdmUSLQoLY29uc2lzdGVuY3kYAyADKAsyGC50aWRlbWFyay52MS5PYnNlcnZhdGlvbhIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkSJwoIdHJhY2tpbmcYBSABKAsyFS50aWRlbWFyay52MS5UcmFja2luZxITCgt0cmFjZXBhcmVudBgGIAEoCRISCgp0cmFjZXN0YXRlGAcgASgJEhMKC2ZpbmdlcnByaW50GAggASgJIiwKCFRyYWNraW5nEg4KBnNvdXJjZRgBIAEoCRIQCghwb3NpdGlvbhgCIAEoBCJ2CgtXcml0ZVJlc3VsdBIrCgxsb2dfcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIQCgh3cml0ZV9pZBgCIAEoCRIXCg9hbHJlYWR5X2FwcGxpZWQYAyABKAgSDwoHaGFuZGxlcxgEIAMoBCJvChdTYXZlRXZlbnRzU3RyZWFtUmVxdWVzdBISCgpyZXF1ZXN0X2lkGAEgASgEEiwKBHNhdmUYAiABKAsyHi50aWRlbWFyay52MS5TYXZlRXZlbnRzUmVxdWVzdBISCgp0aW1lb3V0X21zGAMgASgNIooBChhTYXZlRXZlbnRzU3RyZWFtUmVzcG9uc2USEgoKcmVxdWVzdF9pZBgBIAEoBBIrCgd3cml0dGVuGAIgASgLMhgudGlkZW1hcmsudjEuV3JpdGVSZXN1bHRIABIjCgVlcnJvchgDIAEoCzISLnRpZGVtYXJrLnYxLkVycm9ySABCCAoGcmVzdWx0IsQDCgVFdmVudBInCghwb3NpdGlvbhgBIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEhAKCGV2ZW50X2lkGAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkSDAoEZGF0YRgEIAEoDBIQCghtZXRhZGF0YRgFIAEoDBIUCgxjb250ZW50X3R5cGUYBiABKAkSKgoKYXR0cmlidXRlcxgHIAMoCzIWLnRpZGVtYXJrLnYxLkF0dHJpYnV0ZRIQCgh3cml0ZV9pZBgIIAEoCRIwCgxkYXRlX2NyZWF0ZWQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEjEKDWRhdGVfYXBwZW5kZWQYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCmV4cGlyZXNfYXQYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEikKCWNvbmRpdGlvbhgMIAEoCzIWLnRpZGVtYXJrLnYxLkNvbmRpdGlvbhIPCgdlcmFzdXJlGA0gASgJEhMKC3RyYWNlcGFyZW50GA4gASgJEhIKCnRyYWNlc3RhdGUYDyABKAkiWgoJQ29uZGl0aW9uEg4KBmhhbmRsZRgBIAEoBBIpCgdmaXJlX2lmGAIgAygLMhgudGlkZW1hcmsudjEuT2JzZXJ2YXRpb24SEgoKbmV4dF9pbmRleBgDIAEoDSLiAQoQR2V0RXZlbnRzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EiwKDWZyb21fcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhINCgVjb3VudBgEIAEoDRIpCglkaXJlY3Rpb24YBSABKA4yFi50aWRlbWFyay52MS5EaXJlY3Rpb24SMQoLY29uc2lzdGVuY3kYBiABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3ki1AEKEUdldEV2ZW50c1Jlc3BvbnNlEiIKBmV2ZW50cxgBIAMoCzISLnRpZGVtYXJrLnYxLkV2ZW50EhAKCGhhc19tb3JlGAIgASgIEiwKDW5leHRfcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIvChBjb250ZXh0X3Bvc2l0aW9uGAQgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SKgoKcmVhZF9zdGF0ZRgFIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZSLjAQoRUmVhZEV2ZW50c1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSIQoFcXVlcnkYAiABKAsyEi50aWRlbWFyay52MS5RdWVyeRIsCg1mcm9tX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDQoFY291bnQYBCABKAQSKQoJZGlyZWN0aW9uGAUgASgOMhYudGlkZW1hcmsudjEuRGlyZWN0aW9uEjEKC2NvbnNpc3RlbmN5GAYgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5IsMBChJSZWFkRXZlbnRzUmVzcG9uc2USIgoGZXZlbnRzGAEgAygLMhIudGlkZW1hcmsudjEuRXZlbnQSLAoNbmV4dF9wb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEi8KEGNvbnRleHRfcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIqCgpyZWFkX3N0YXRlGAQgASgLMhYudGlkZW1hcmsudjEuUmVhZFN0YXRlItkBChJDb3VudEV2ZW50c1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSIQoFcXVlcnkYAiABKAsyEi50aWRlbWFyay52MS5RdWVyeRIsCg1mcm9tX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SLQoOdW50aWxfcG9zaXRpb24YBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIxCgtjb25zaXN0ZW5jeRgFIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeSKsAQoTQ291bnRFdmVudHNSZXNwb25zZRINCgVjb3VudBgBIAEoBBIsCg1uZXh0X3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SLAoNaGVhZF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEioKCnJlYWRfc3RhdGUYBCABKAsyFi50aWRlbWFyay52MS5SZWFkU3RhdGUi6wEKGkdldExhdGVzdEJ5Q3JpdGVyaWFSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEigKCGNyaXRlcmlhGAIgAygLMhYudGlkZW1hcmsudjEuQ3JpdGVyaW9uEjEKC2NvbnNpc3RlbmN5GAMgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5EhIKCmZyb21faW5kZXgYBCABKA0SDQoFY291bnQYBSABKA0SDAoEdGV4dBgGIAEoCRItCg51bnRpbF9wb3NpdGlvbhgHIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIrkBChtHZXRMYXRlc3RCeUNyaXRlcmlhUmVzcG9uc2USKQoHcmVzdWx0cxgBIAMoCzIYLnRpZGVtYXJrLnYxLkxhdGVzdEV2ZW50Ei8KEGNvbnRleHRfcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIqCgpyZWFkX3N0YXRlGAMgASgLMhYudGlkZW1hcmsudjEuUmVhZFN0YXRlEhIKCm5leHRfaW5kZXgYBCABKA0iMAoLTGF0ZXN0RXZlbnQSIQoFZXZlbnQYASABKAsyEi50aWRlbWFyay52MS5FdmVudCKiAQoWR2V0V3JpdGVDb250ZXh0UmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIQCgh3cml0ZV9pZBgCIAEoCRIxCgtjb25zaXN0ZW5jeRgDIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeRISCgpmcm9tX2luZGV4GAQgASgNEg0KBWNvdW50GAUgASgNEg4KBmhhbmRsZRgGIAEoBCKgAQoXR2V0V3JpdGVDb250ZXh0UmVzcG9uc2USLgoMb2JzZXJ2YXRpb25zGAEgAygLMhgudGlkZW1hcmsudjEuT2JzZXJ2YXRpb24SKgoKcmVhZF9zdGF0ZRgCIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZRISCgpuZXh0X2luZGV4GAMgASgNEhUKDWVyYXNlZF9maWVsZHMYBCADKAkiigEKFUdldFdyaXRlUmVzdWx0UmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIXCg9pZGVtcG90ZW5jeV9rZXkYAiABKAkSMQoLY29uc2lzdGVuY3kYAyABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kSEwoLZmluZ2VycHJpbnQYBCABKAkijAEKFkdldFdyaXRlUmVzdWx0UmVzcG9uc2USKQoHd3JpdHRlbhgBIAEoCzIYLnRpZGVtYXJrLnYxLldyaXRlUmVzdWx0EioKCnJlYWRfc3RhdGUYAiABKAsyFi50aWRlbWFyay52MS5SZWFkU3RhdGUSGwoTZmluZ2VycHJpbnRfbWF0Y2hlcxgDIAEoCCLBAQoUR2V0RGVwZW5kZW50c1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSJwoIcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIsCg1mcm9tX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SDQoFY291bnQYBCABKA0SMQoLY29uc2lzdGVuY3kYBSABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kinQEKFUdldERlcGVuZGVudHNSZXNwb25zZRIqCgpkZXBlbmRlbnRzGAEgAygLMhYudGlkZW1hcmsudjEuRGVwZW5kZW50EiwKDW5leHRfcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIqCgpyZWFkX3N0YXRlGAMgASgLMhYudGlkZW1hcmsudjEuUmVhZFN0YXRlIoQBCglEZXBlbmRlbnQSEAoId3JpdGVfaWQYASABKAkSJwoIcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIhCgVldmVudBgDIAEoCzISLnRpZGVtYXJrLnYxLkV2ZW50EhkKEW9ic2VydmF0aW9uX2luZGV4GAQgASgNImkKEkdldFRyYWNraW5nUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIOCgZzb3VyY2UYAiABKAkSMQoLY29uc2lzdGVuY3kYAyABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kiagoTR2V0VHJhY2tpbmdSZXNwb25zZRInCgh0cmFja2luZxgBIAEoCzIVLnRpZGVtYXJrLnYxLlRyYWNraW5nEioKCnJlYWRfc3RhdGUYAiABKAsyFi50aWRlbWFyay52MS5SZWFkU3RhdGUioAEKE0V4cGxhaW5RdWVyeVJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSIQoFcXVlcnkYAiABKAsyEi50aWRlbWFyay52MS5RdWVyeRIxCgtjb25zaXN0ZW5jeRgDIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeRISCgpmcm9tX2luZGV4GAQgASgNEg0KBWNvdW50GAUgASgNIu0CChRFeHBsYWluUXVlcnlSZXNwb25zZRIpCgVwbGFucxgBIAMoCzIaLnRpZGVtYXJrLnYxLkNyaXRlcmlvblBsYW4SFQoNa2V5c19leGFtaW5lZBgCIAEoBBIXCg9idWRnZXRfZXhjZWVkZWQYAyABKAgSLgoPbGF0ZXN0X3Bvc2l0aW9uGAQgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SFgoOYWR2aXNlZF9maWVsZHMYBSADKAkSKgoKcmVhZF9zdGF0ZRgGIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZRISCgpuZXh0X2luZGV4GAcgASgNEhUKDXVuc2Vlbl9maWVsZHMYCCADKAkSFgoObmVhcmVzdF9maWVsZHMYCSADKAkSFAoMdW5zZWVuX3R5cGVzGAogAygJEhUKDW5lYXJlc3RfdHlwZXMYCyADKAkSFgoOc2NoZW1hX3dhcm5pbmcYDCABKAkigwEKDUNyaXRlcmlvblBsYW4SKQoJY3JpdGVyaW9uGAEgASgLMhYudGlkZW1hcmsudjEuQ3JpdGVyaW9uEg8KB2luZGV4ZXMYAiADKAkSEwoLZGVzY3JpcHRpb24YAyABKAkSIQoHZmlsdGVycxgEIAMoCzIQLnRpZGVtYXJrLnYxLlRhZyLuAgoJUmVhZFN0YXRlEg8KB25vZGVfaWQYASABKAQSFQoNYXBwbGllZF9pbmRleBgCIAEoBBIYChBhcHBsaWVkX2V2ZW50X2lkGAMgASgEEhAKCGNsb2NrX21zGAQgASgEEh4KEWxlYWRlcl9jb250YWN0X21zGAUgASgESACIAQESLAoNaGVhZF9wb3NpdGlvbhgGIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEikKCnJlbW92ZWRfdG8YByABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIYCgtpbmNhcm5hdGlvbhgIIAEoBEgBiAEBEhYKCWVyYXNlZF9pZBgJIAEoBEgCiAEBEhsKDmNsdXN0ZXJfZGlnZXN0GAogASgESAOIAQFCFAoSX2xlYWRlcl9jb250YWN0X21zQg4KDF9pbmNhcm5hdGlvbkIMCgpfZXJhc2VkX2lkQhEKD19jbHVzdGVyX2RpZ2VzdCIeCgtQaW5nUmVxdWVzdBIPCgdwYXlsb2FkGAEgASgMIh8KDFBpbmdSZXNwb25zZRIPCgdwYXlsb2FkGAEgASgMIhYKFEdldFNlcnZlckluZm9SZXF1ZXN0ItkBChVHZXRTZXJ2ZXJJbmZvUmVzcG9uc2USDwoHdmVyc2lvbhgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhIKCmNsdXN0ZXJfaWQYAyABKAwSDgoGZW5naW5lGAQgASgJEhEKCXVwdGltZV9tcxgFIAEoBBIjCgZsaW1pdHMYBiABKAsyEy50aWRlbWFyay52MS5MaW1pdHMSGAoQY2x1c3Rlcl9pZGVudGl0eRgHIAEoCRIoCglhbmNlc3RvcnMYCCADKAsyFS50aWRlbWFyay52MS5BbmNlc3RvciJNCghBbmNlc3RvchIYChBjbHVzdGVyX2lkZW50aXR5GAEgASgJEhUKDWxhc3RfZXZlbnRfaWQYAiABKAQSEAoIY2xvY2tfbXMYAyABKAQi3QEKBkxpbWl0cxIXCg9tYXhfZXZlbnRfYnl0ZXMYASABKAQSFgoObWF4X3NhdmVfYnl0ZXMYAiABKAQSGwoTbWF4X2V2ZW50c19wZXJfc2F2ZRgDIAEoBBIWCg5tYXhfcGFnZV9ieXRlcxgEIAEoBBIRCgltYXhfY291bnQYBSABKAQSGAoQbWF4X29ic2VydmF0aW9ucxgGIAEoBBIUCgxtYXhfY3JpdGVyaWEYByABKAQSEAoIbWF4X3RhZ3MYCCABKAQSGAoQbWF4X2Fuc3dlcl9ieXRlcxgJIAEoBDLfCAoKRXZlbnRTdG9yZRJGCgpTYXZlRXZlbnRzEh4udGlkZW1hcmsudjEuU2F2ZUV2ZW50c1JlcXVlc3QaGC50aWRlbWFyay52MS5Xcml0ZVJlc3VsdBJjChBTYXZlRXZlbnRzU3RyZWFtEiQudGlkZW1hcmsudjEuU2F2ZUV2ZW50c1N0cmVhbVJlcXVlc3QaJS50aWRlbWFyay52MS5TYXZlRXZlbnRzU3RyZWFtUmVzcG9uc2UoATABEkoKCUdldEV2ZW50cxIdLnRpZGVtYXJrLnYxLkdldEV2ZW50c1JlcXVlc3QaHi50aWRlbWFyay52MS5HZXRFdmVudHNSZXNwb25zZRJPCgpSZWFkRXZlbnRzEh4udGlkZW1hcmsudjEuUmVhZEV2ZW50c1JlcXVlc3QaHy50aWRlbWFyay52MS5SZWFkRXZlbnRzUmVzcG9uc2UwARJQCgtDb3VudEV2ZW50cxIfLnRpZGVtYXJrLnYxLkNvdW50RXZlbnRzUmVxdWVzdBogLnRpZGVtYXJrLnYxLkNvdW50RXZlbnRzUmVzcG9uc2USaAoTR2V0TGF0ZXN0QnlDcml0ZXJpYRInLnRpZGVtYXJrLnYxLkdldExhdGVzdEJ5Q3JpdGVyaWFSZXF1ZXN0GigudGlkZW1hcmsudjEuR2V0TGF0ZXN0QnlDcml0ZXJpYVJlc3BvbnNlElwKD0dldFdyaXRlQ29udGV4dBIjLnRpZGVtYXJrLnYxLkdldFdyaXRlQ29udGV4dFJlcXVlc3QaJC50aWRlbWFyay52MS5HZXRXcml0ZUNvbnRleHRSZXNwb25zZRJZCg5HZXRXcml0ZVJlc3VsdBIiLnRpZGVtYXJrLnYxLkdldFdyaXRlUmVzdWx0UmVxdWVzdBojLnRpZGVtYXJrLnYxLkdldFdyaXRlUmVzdWx0UmVzcG9uc2USVgoNR2V0RGVwZW5kZW50cxIhLnRpZGVtYXJrLnYxLkdldERlcGVuZGVudHNSZXF1ZXN0GiIudGlkZW1hcmsudjEuR2V0RGVwZW5kZW50c1Jlc3BvbnNlElAKC0dldFRyYWNraW5nEh8udGlkZW1hcmsudjEuR2V0VHJhY2tpbmdSZXF1ZXN0GiAudGlkZW1hcmsudjEuR2V0VHJhY2tpbmdSZXNwb25zZRJTCgxFeHBsYWluUXVlcnkSIC50aWRlbWFyay52MS5FeHBsYWluUXVlcnlSZXF1ZXN0GiEudGlkZW1hcmsudjEuRXhwbGFpblF1ZXJ5UmVzcG9uc2USOwoEUGluZxIYLnRpZGVtYXJrLnYxLlBpbmdSZXF1ZXN0GhkudGlkZW1hcmsudjEuUGluZ1Jlc3BvbnNlElYKDUdldFNlcnZlckluZm8SIS50aWRlbWFyay52MS5HZXRTZXJ2ZXJJbmZvUmVxdWVzdBoiLnRpZGVtYXJrLnYxLkdldFNlcnZlckluZm9SZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_tidemark_v1_types]);
+  fileDesc("Ch10aWRlbWFyay92MS9ldmVudF9zdG9yZS5wcm90bxILdGlkZW1hcmsudjEimQIKC0V2ZW50VG9TYXZlEhAKCGV2ZW50X2lkGAEgASgJEhIKCmV2ZW50X3R5cGUYAiABKAkSDAoEZGF0YRgDIAEoDBIQCghtZXRhZGF0YRgEIAEoDBIUCgxjb250ZW50X3R5cGUYBSABKAkSKgoKYXR0cmlidXRlcxgGIAMoCzIWLnRpZGVtYXJrLnYxLkF0dHJpYnV0ZRIXCg1kZWxpdmVyX2F0X21zGAcgASgDSAASEgoIZGVsYXlfbXMYCCABKARIABITCgZ0dGxfbXMYCSABKARIAYgBARIpCgdmaXJlX2lmGAogAygLMhgudGlkZW1hcmsudjEuT2JzZXJ2YXRpb25CCgoIZGVsaXZlcnlCCQoHX3R0bF9tcyKhAgoRU2F2ZUV2ZW50c1JlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSKAoGZXZlbnRzGAIgAygLMhgudGlkZW1hcmsudjEuRXZlbnRUb1NhdmUSLQoLY29uc2lzdGVuY3kYAyADKAsyGC50aWRlbWFyay52MS5PYnNlcnZhdGlvbhIXCg9pZGVtcG90ZW5jeV9rZXkYBCABKAkSJwoIdHJhY2tpbmcYBSABKAsyFS50aWRlbWFyay52MS5UcmFja2luZxITCgt0cmFjZXBhcmVudBgGIAEoCRISCgp0cmFjZXN0YXRlGAcgASgJEhMKC2ZpbmdlcnByaW50GAggASgJEiEKBWJhc2lzGAkgASgLMhIudGlkZW1hcmsudjEuQmFzaXMiYQoFQmFzaXMSEgoKdmlld190b2tlbhgBIAEoBhItCg5maXJzdF9wb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEhUKDWV4cGlyZXNfYXRfbXMYAyABKAQiLAoIVHJhY2tpbmcSDgoGc291cmNlGAEgASgJEhAKCHBvc2l0aW9uGAIgASgEInYKC1dyaXRlUmVzdWx0EisKDGxvZ19wb3NpdGlvbhgBIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEhAKCHdyaXRlX2lkGAIgASgJEhcKD2FscmVhZHlfYXBwbGllZBgDIAEoCBIPCgdoYW5kbGVzGAQgAygEIm8KF1NhdmVFdmVudHNTdHJlYW1SZXF1ZXN0EhIKCnJlcXVlc3RfaWQYASABKAQSLAoEc2F2ZRgCIAEoCzIeLnRpZGVtYXJrLnYxLlNhdmVFdmVudHNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYAyABKA0iigEKGFNhdmVFdmVudHNTdHJlYW1SZXNwb25zZRISCgpyZXF1ZXN0X2lkGAEgASgEEisKB3dyaXR0ZW4YAiABKAsyGC50aWRlbWFyay52MS5Xcml0ZVJlc3VsdEgAEiMKBWVycm9yGAMgASgLMhIudGlkZW1hcmsudjEuRXJyb3JIAEIICgZyZXN1bHQixAMKBUV2ZW50EicKCHBvc2l0aW9uGAEgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SEAoIZXZlbnRfaWQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCRIMCgRkYXRhGAQgASgMEhAKCG1ldGFkYXRhGAUgASgMEhQKDGNvbnRlbnRfdHlwZRgGIAEoCRIqCgphdHRyaWJ1dGVzGAcgAygLMhYudGlkZW1hcmsudjEuQXR0cmlidXRlEhAKCHdyaXRlX2lkGAggASgJEjAKDGRhdGVfY3JlYXRlZBgJIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMQoNZGF0ZV9hcHBlbmRlZBgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKZXhwaXJlc19hdBgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKQoJY29uZGl0aW9uGAwgASgLMhYudGlkZW1hcmsudjEuQ29uZGl0aW9uEg8KB2VyYXN1cmUYDSABKAkSEwoLdHJhY2VwYXJlbnQYDiABKAkSEgoKdHJhY2VzdGF0ZRgPIAEoCSJaCglDb25kaXRpb24SDgoGaGFuZGxlGAEgASgEEikKB2ZpcmVfaWYYAiADKAsyGC50aWRlbWFyay52MS5PYnNlcnZhdGlvbhISCgpuZXh0X2luZGV4GAMgASgNIuIBChBHZXRFdmVudHNSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEiEKBXF1ZXJ5GAIgASgLMhIudGlkZW1hcmsudjEuUXVlcnkSLAoNZnJvbV9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEg0KBWNvdW50GAQgASgNEikKCWRpcmVjdGlvbhgFIAEoDjIWLnRpZGVtYXJrLnYxLkRpcmVjdGlvbhIxCgtjb25zaXN0ZW5jeRgGIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeSLUAQoRR2V0RXZlbnRzUmVzcG9uc2USIgoGZXZlbnRzGAEgAygLMhIudGlkZW1hcmsudjEuRXZlbnQSEAoIaGFzX21vcmUYAiABKAgSLAoNbmV4dF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEi8KEGNvbnRleHRfcG9zaXRpb24YBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIqCgpyZWFkX3N0YXRlGAUgASgLMhYudGlkZW1hcmsudjEuUmVhZFN0YXRlIuMBChFSZWFkRXZlbnRzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EiwKDWZyb21fcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhINCgVjb3VudBgEIAEoBBIpCglkaXJlY3Rpb24YBSABKA4yFi50aWRlbWFyay52MS5EaXJlY3Rpb24SMQoLY29uc2lzdGVuY3kYBiABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kiwwEKElJlYWRFdmVudHNSZXNwb25zZRIiCgZldmVudHMYASADKAsyEi50aWRlbWFyay52MS5FdmVudBIsCg1uZXh0X3Bvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SLwoQY29udGV4dF9wb3NpdGlvbhgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEioKCnJlYWRfc3RhdGUYBCABKAsyFi50aWRlbWFyay52MS5SZWFkU3RhdGUi2QEKEkNvdW50RXZlbnRzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EiwKDWZyb21fcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhItCg51bnRpbF9wb3NpdGlvbhgEIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEjEKC2NvbnNpc3RlbmN5GAUgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5IqwBChNDb3VudEV2ZW50c1Jlc3BvbnNlEg0KBWNvdW50GAEgASgEEiwKDW5leHRfcG9zaXRpb24YAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIsCg1oZWFkX3Bvc2l0aW9uGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SKgoKcmVhZF9zdGF0ZRgEIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZSLrAQoaR2V0TGF0ZXN0QnlDcml0ZXJpYVJlcXVlc3QSEAoIYm91bmRhcnkYASABKAkSKAoIY3JpdGVyaWEYAiADKAsyFi50aWRlbWFyay52MS5Dcml0ZXJpb24SMQoLY29uc2lzdGVuY3kYAyABKAsyHC50aWRlbWFyay52MS5SZWFkQ29uc2lzdGVuY3kSEgoKZnJvbV9pbmRleBgEIAEoDRINCgVjb3VudBgFIAEoDRIMCgR0ZXh0GAYgASgJEi0KDnVudGlsX3Bvc2l0aW9uGAcgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iuQEKG0dldExhdGVzdEJ5Q3JpdGVyaWFSZXNwb25zZRIpCgdyZXN1bHRzGAEgAygLMhgudGlkZW1hcmsudjEuTGF0ZXN0RXZlbnQSLwoQY29udGV4dF9wb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEioKCnJlYWRfc3RhdGUYAyABKAsyFi50aWRlbWFyay52MS5SZWFkU3RhdGUSEgoKbmV4dF9pbmRleBgEIAEoDSIwCgtMYXRlc3RFdmVudBIhCgVldmVudBgBIAEoCzISLnRpZGVtYXJrLnYxLkV2ZW50IqIBChZHZXRXcml0ZUNvbnRleHRSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEhAKCHdyaXRlX2lkGAIgASgJEjEKC2NvbnNpc3RlbmN5GAMgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5EhIKCmZyb21faW5kZXgYBCABKA0SDQoFY291bnQYBSABKA0SDgoGaGFuZGxlGAYgASgEIqABChdHZXRXcml0ZUNvbnRleHRSZXNwb25zZRIuCgxvYnNlcnZhdGlvbnMYASADKAsyGC50aWRlbWFyay52MS5PYnNlcnZhdGlvbhIqCgpyZWFkX3N0YXRlGAIgASgLMhYudGlkZW1hcmsudjEuUmVhZFN0YXRlEhIKCm5leHRfaW5kZXgYAyABKA0SFQoNZXJhc2VkX2ZpZWxkcxgEIAMoCSKKAQoVR2V0V3JpdGVSZXN1bHRSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEhcKD2lkZW1wb3RlbmN5X2tleRgCIAEoCRIxCgtjb25zaXN0ZW5jeRgDIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeRITCgtmaW5nZXJwcmludBgEIAEoCSKMAQoWR2V0V3JpdGVSZXN1bHRSZXNwb25zZRIpCgd3cml0dGVuGAEgASgLMhgudGlkZW1hcmsudjEuV3JpdGVSZXN1bHQSKgoKcmVhZF9zdGF0ZRgCIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZRIbChNmaW5nZXJwcmludF9tYXRjaGVzGAMgASgIIsEBChRHZXREZXBlbmRlbnRzUmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRInCghwb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiwKDWZyb21fcG9zaXRpb24YAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhINCgVjb3VudBgEIAEoDRIxCgtjb25zaXN0ZW5jeRgFIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeSKdAQoVR2V0RGVwZW5kZW50c1Jlc3BvbnNlEioKCmRlcGVuZGVudHMYASADKAsyFi50aWRlbWFyay52MS5EZXBlbmRlbnQSLAoNbmV4dF9wb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEioKCnJlYWRfc3RhdGUYAyABKAsyFi50aWRlbWFyay52MS5SZWFkU3RhdGUihAEKCURlcGVuZGVudBIQCgh3cml0ZV9pZBgBIAEoCRInCghwb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiEKBWV2ZW50GAMgASgLMhIudGlkZW1hcmsudjEuRXZlbnQSGQoRb2JzZXJ2YXRpb25faW5kZXgYBCABKA0iaQoSR2V0VHJhY2tpbmdSZXF1ZXN0EhAKCGJvdW5kYXJ5GAEgASgJEg4KBnNvdXJjZRgCIAEoCRIxCgtjb25zaXN0ZW5jeRgDIAEoCzIcLnRpZGVtYXJrLnYxLlJlYWRDb25zaXN0ZW5jeSJqChNHZXRUcmFja2luZ1Jlc3BvbnNlEicKCHRyYWNraW5nGAEgASgLMhUudGlkZW1hcmsudjEuVHJhY2tpbmcSKgoKcmVhZF9zdGF0ZRgCIAEoCzIWLnRpZGVtYXJrLnYxLlJlYWRTdGF0ZSKgAQoTRXhwbGFpblF1ZXJ5UmVxdWVzdBIQCghib3VuZGFyeRgBIAEoCRIhCgVxdWVyeRgCIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EjEKC2NvbnNpc3RlbmN5GAMgASgLMhwudGlkZW1hcmsudjEuUmVhZENvbnNpc3RlbmN5EhIKCmZyb21faW5kZXgYBCABKA0SDQoFY291bnQYBSABKA0i7QIKFEV4cGxhaW5RdWVyeVJlc3BvbnNlEikKBXBsYW5zGAEgAygLMhoudGlkZW1hcmsudjEuQ3JpdGVyaW9uUGxhbhIVCg1rZXlzX2V4YW1pbmVkGAIgASgEEhcKD2J1ZGdldF9leGNlZWRlZBgDIAEoCBIuCg9sYXRlc3RfcG9zaXRpb24YBCABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIWCg5hZHZpc2VkX2ZpZWxkcxgFIAMoCRIqCgpyZWFkX3N0YXRlGAYgASgLMhYudGlkZW1hcmsudjEuUmVhZFN0YXRlEhIKCm5leHRfaW5kZXgYByABKA0SFQoNdW5zZWVuX2ZpZWxkcxgIIAMoCRIWCg5uZWFyZXN0X2ZpZWxkcxgJIAMoCRIUCgx1bnNlZW5fdHlwZXMYCiADKAkSFQoNbmVhcmVzdF90eXBlcxgLIAMoCRIWCg5zY2hlbWFfd2FybmluZxgMIAEoCSKDAQoNQ3JpdGVyaW9uUGxhbhIpCgljcml0ZXJpb24YASABKAsyFi50aWRlbWFyay52MS5Dcml0ZXJpb24SDwoHaW5kZXhlcxgCIAMoCRITCgtkZXNjcmlwdGlvbhgDIAEoCRIhCgdmaWx0ZXJzGAQgAygLMhAudGlkZW1hcmsudjEuVGFnIpYDCglSZWFkU3RhdGUSDwoHbm9kZV9pZBgBIAEoBBIVCg1hcHBsaWVkX2luZGV4GAIgASgEEhgKEGFwcGxpZWRfZXZlbnRfaWQYAyABKAQSEAoIY2xvY2tfbXMYBCABKAQSHgoRbGVhZGVyX2NvbnRhY3RfbXMYBSABKARIAIgBARIsCg1oZWFkX3Bvc2l0aW9uGAYgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SKQoKcmVtb3ZlZF90bxgHIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEhgKC2luY2FybmF0aW9uGAggASgESAGIAQESFgoJZXJhc2VkX2lkGAkgASgESAKIAQESGwoOY2x1c3Rlcl9kaWdlc3QYCiABKARIA4gBARIXCgp2aWV3X3Rva2VuGAsgASgGSASIAQFCFAoSX2xlYWRlcl9jb250YWN0X21zQg4KDF9pbmNhcm5hdGlvbkIMCgpfZXJhc2VkX2lkQhEKD19jbHVzdGVyX2RpZ2VzdEINCgtfdmlld190b2tlbiIeCgtQaW5nUmVxdWVzdBIPCgdwYXlsb2FkGAEgASgMIh8KDFBpbmdSZXNwb25zZRIPCgdwYXlsb2FkGAEgASgMIhYKFEdldFNlcnZlckluZm9SZXF1ZXN0ItkBChVHZXRTZXJ2ZXJJbmZvUmVzcG9uc2USDwoHdmVyc2lvbhgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhIKCmNsdXN0ZXJfaWQYAyABKAwSDgoGZW5naW5lGAQgASgJEhEKCXVwdGltZV9tcxgFIAEoBBIjCgZsaW1pdHMYBiABKAsyEy50aWRlbWFyay52MS5MaW1pdHMSGAoQY2x1c3Rlcl9pZGVudGl0eRgHIAEoCRIoCglhbmNlc3RvcnMYCCADKAsyFS50aWRlbWFyay52MS5BbmNlc3RvciJNCghBbmNlc3RvchIYChBjbHVzdGVyX2lkZW50aXR5GAEgASgJEhUKDWxhc3RfZXZlbnRfaWQYAiABKAQSEAoIY2xvY2tfbXMYAyABKAQi3QEKBkxpbWl0cxIXCg9tYXhfZXZlbnRfYnl0ZXMYASABKAQSFgoObWF4X3NhdmVfYnl0ZXMYAiABKAQSGwoTbWF4X2V2ZW50c19wZXJfc2F2ZRgDIAEoBBIWCg5tYXhfcGFnZV9ieXRlcxgEIAEoBBIRCgltYXhfY291bnQYBSABKAQSGAoQbWF4X29ic2VydmF0aW9ucxgGIAEoBBIUCgxtYXhfY3JpdGVyaWEYByABKAQSEAoIbWF4X3RhZ3MYCCABKAQSGAoQbWF4X2Fuc3dlcl9ieXRlcxgJIAEoBDLfCAoKRXZlbnRTdG9yZRJGCgpTYXZlRXZlbnRzEh4udGlkZW1hcmsudjEuU2F2ZUV2ZW50c1JlcXVlc3QaGC50aWRlbWFyay52MS5Xcml0ZVJlc3VsdBJjChBTYXZlRXZlbnRzU3RyZWFtEiQudGlkZW1hcmsudjEuU2F2ZUV2ZW50c1N0cmVhbVJlcXVlc3QaJS50aWRlbWFyay52MS5TYXZlRXZlbnRzU3RyZWFtUmVzcG9uc2UoATABEkoKCUdldEV2ZW50cxIdLnRpZGVtYXJrLnYxLkdldEV2ZW50c1JlcXVlc3QaHi50aWRlbWFyay52MS5HZXRFdmVudHNSZXNwb25zZRJPCgpSZWFkRXZlbnRzEh4udGlkZW1hcmsudjEuUmVhZEV2ZW50c1JlcXVlc3QaHy50aWRlbWFyay52MS5SZWFkRXZlbnRzUmVzcG9uc2UwARJQCgtDb3VudEV2ZW50cxIfLnRpZGVtYXJrLnYxLkNvdW50RXZlbnRzUmVxdWVzdBogLnRpZGVtYXJrLnYxLkNvdW50RXZlbnRzUmVzcG9uc2USaAoTR2V0TGF0ZXN0QnlDcml0ZXJpYRInLnRpZGVtYXJrLnYxLkdldExhdGVzdEJ5Q3JpdGVyaWFSZXF1ZXN0GigudGlkZW1hcmsudjEuR2V0TGF0ZXN0QnlDcml0ZXJpYVJlc3BvbnNlElwKD0dldFdyaXRlQ29udGV4dBIjLnRpZGVtYXJrLnYxLkdldFdyaXRlQ29udGV4dFJlcXVlc3QaJC50aWRlbWFyay52MS5HZXRXcml0ZUNvbnRleHRSZXNwb25zZRJZCg5HZXRXcml0ZVJlc3VsdBIiLnRpZGVtYXJrLnYxLkdldFdyaXRlUmVzdWx0UmVxdWVzdBojLnRpZGVtYXJrLnYxLkdldFdyaXRlUmVzdWx0UmVzcG9uc2USVgoNR2V0RGVwZW5kZW50cxIhLnRpZGVtYXJrLnYxLkdldERlcGVuZGVudHNSZXF1ZXN0GiIudGlkZW1hcmsudjEuR2V0RGVwZW5kZW50c1Jlc3BvbnNlElAKC0dldFRyYWNraW5nEh8udGlkZW1hcmsudjEuR2V0VHJhY2tpbmdSZXF1ZXN0GiAudGlkZW1hcmsudjEuR2V0VHJhY2tpbmdSZXNwb25zZRJTCgxFeHBsYWluUXVlcnkSIC50aWRlbWFyay52MS5FeHBsYWluUXVlcnlSZXF1ZXN0GiEudGlkZW1hcmsudjEuRXhwbGFpblF1ZXJ5UmVzcG9uc2USOwoEUGluZxIYLnRpZGVtYXJrLnYxLlBpbmdSZXF1ZXN0GhkudGlkZW1hcmsudjEuUGluZ1Jlc3BvbnNlElYKDUdldFNlcnZlckluZm8SIS50aWRlbWFyay52MS5HZXRTZXJ2ZXJJbmZvUmVxdWVzdBoiLnRpZGVtYXJrLnYxLkdldFNlcnZlckluZm9SZXNwb25zZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_tidemark_v1_types]);
 
 /**
  * @generated from message tidemark.v1.EventToSave
@@ -156,6 +156,13 @@ export type SaveEventsRequest = Message<"tidemark.v1.SaveEventsRequest"> & {
    * @generated from field: string fingerprint = 8;
    */
   fingerprint: string;
+
+  /**
+   * Needs `consistency` and feature level 27. A repeat under the same idempotency key may have another one.
+   *
+   * @generated from field: tidemark.v1.Basis basis = 9;
+   */
+  basis?: Basis | undefined;
 };
 
 /**
@@ -164,6 +171,42 @@ export type SaveEventsRequest = Message<"tidemark.v1.SaveEventsRequest"> & {
  */
 export const SaveEventsRequestSchema: GenMessage<SaveEventsRequest> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_event_store, 1);
+
+/**
+ * What a decision has read. If one of those events may have changed or gone, the append fails with a CONTEXT_CONFLICT of its first
+ * condition, whose `actual` equals `expected`. The conditions themselves detect new events.
+ *
+ * @generated from message tidemark.v1.Basis
+ */
+export type Basis = Message<"tidemark.v1.Basis"> & {
+  /**
+   * From the `ReadState` of the first read.
+   *
+   * @generated from field: fixed64 view_token = 1;
+   */
+  viewToken: bigint;
+
+  /**
+   * The smallest position among the events. Absent: there were none.
+   *
+   * @generated from field: tidemark.v1.Position first_position = 2;
+   */
+  firstPosition?: Position | undefined;
+
+  /**
+   * The earliest `expires_at` among them, in milliseconds since 1970. 0: none expires.
+   *
+   * @generated from field: uint64 expires_at_ms = 3;
+   */
+  expiresAtMs: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.Basis.
+ * Use `create(BasisSchema)` to create a new message.
+ */
+export const BasisSchema: GenMessage<Basis> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_event_store, 2);
 
 /**
  * A position in an external log (a source). A save that carries it commits only if it moves the source forward.
@@ -191,7 +234,7 @@ export type Tracking = Message<"tidemark.v1.Tracking"> & {
  * Use `create(TrackingSchema)` to create a new message.
  */
 export const TrackingSchema: GenMessage<Tracking> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 2);
+  messageDesc(file_tidemark_v1_event_store, 3);
 
 /**
  * @generated from message tidemark.v1.WriteResult
@@ -230,7 +273,7 @@ export type WriteResult = Message<"tidemark.v1.WriteResult"> & {
  * Use `create(WriteResultSchema)` to create a new message.
  */
 export const WriteResultSchema: GenMessage<WriteResult> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 3);
+  messageDesc(file_tidemark_v1_event_store, 4);
 
 /**
  * @generated from message tidemark.v1.SaveEventsStreamRequest
@@ -261,7 +304,7 @@ export type SaveEventsStreamRequest = Message<"tidemark.v1.SaveEventsStreamReque
  * Use `create(SaveEventsStreamRequestSchema)` to create a new message.
  */
 export const SaveEventsStreamRequestSchema: GenMessage<SaveEventsStreamRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 4);
+  messageDesc(file_tidemark_v1_event_store, 5);
 
 /**
  * @generated from message tidemark.v1.SaveEventsStreamResponse
@@ -295,7 +338,7 @@ export type SaveEventsStreamResponse = Message<"tidemark.v1.SaveEventsStreamResp
  * Use `create(SaveEventsStreamResponseSchema)` to create a new message.
  */
 export const SaveEventsStreamResponseSchema: GenMessage<SaveEventsStreamResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 5);
+  messageDesc(file_tidemark_v1_event_store, 6);
 
 /**
  * @generated from message tidemark.v1.Event
@@ -396,7 +439,7 @@ export type Event = Message<"tidemark.v1.Event"> & {
  * Use `create(EventSchema)` to create a new message.
  */
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 6);
+  messageDesc(file_tidemark_v1_event_store, 7);
 
 /**
  * The condition of an event that has not happened yet.
@@ -429,7 +472,7 @@ export type Condition = Message<"tidemark.v1.Condition"> & {
  * Use `create(ConditionSchema)` to create a new message.
  */
 export const ConditionSchema: GenMessage<Condition> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 7);
+  messageDesc(file_tidemark_v1_event_store, 8);
 
 /**
  * @generated from message tidemark.v1.GetEventsRequest
@@ -477,7 +520,7 @@ export type GetEventsRequest = Message<"tidemark.v1.GetEventsRequest"> & {
  * Use `create(GetEventsRequestSchema)` to create a new message.
  */
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 8);
+  messageDesc(file_tidemark_v1_event_store, 9);
 
 /**
  * @generated from message tidemark.v1.GetEventsResponse
@@ -520,7 +563,7 @@ export type GetEventsResponse = Message<"tidemark.v1.GetEventsResponse"> & {
  * Use `create(GetEventsResponseSchema)` to create a new message.
  */
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 9);
+  messageDesc(file_tidemark_v1_event_store, 10);
 
 /**
  * @generated from message tidemark.v1.ReadEventsRequest
@@ -568,7 +611,7 @@ export type ReadEventsRequest = Message<"tidemark.v1.ReadEventsRequest"> & {
  * Use `create(ReadEventsRequestSchema)` to create a new message.
  */
 export const ReadEventsRequestSchema: GenMessage<ReadEventsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 10);
+  messageDesc(file_tidemark_v1_event_store, 11);
 
 /**
  * A batch of events, in order. A message without events reports the progress of the search.
@@ -609,7 +652,7 @@ export type ReadEventsResponse = Message<"tidemark.v1.ReadEventsResponse"> & {
  * Use `create(ReadEventsResponseSchema)` to create a new message.
  */
 export const ReadEventsResponseSchema: GenMessage<ReadEventsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 11);
+  messageDesc(file_tidemark_v1_event_store, 12);
 
 /**
  * @generated from message tidemark.v1.CountEventsRequest
@@ -652,7 +695,7 @@ export type CountEventsRequest = Message<"tidemark.v1.CountEventsRequest"> & {
  * Use `create(CountEventsRequestSchema)` to create a new message.
  */
 export const CountEventsRequestSchema: GenMessage<CountEventsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 12);
+  messageDesc(file_tidemark_v1_event_store, 13);
 
 /**
  * @generated from message tidemark.v1.CountEventsResponse
@@ -690,7 +733,7 @@ export type CountEventsResponse = Message<"tidemark.v1.CountEventsResponse"> & {
  * Use `create(CountEventsResponseSchema)` to create a new message.
  */
 export const CountEventsResponseSchema: GenMessage<CountEventsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 13);
+  messageDesc(file_tidemark_v1_event_store, 14);
 
 /**
  * @generated from message tidemark.v1.GetLatestByCriteriaRequest
@@ -745,7 +788,7 @@ export type GetLatestByCriteriaRequest = Message<"tidemark.v1.GetLatestByCriteri
  * Use `create(GetLatestByCriteriaRequestSchema)` to create a new message.
  */
 export const GetLatestByCriteriaRequestSchema: GenMessage<GetLatestByCriteriaRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 14);
+  messageDesc(file_tidemark_v1_event_store, 15);
 
 /**
  * @generated from message tidemark.v1.GetLatestByCriteriaResponse
@@ -784,7 +827,7 @@ export type GetLatestByCriteriaResponse = Message<"tidemark.v1.GetLatestByCriter
  * Use `create(GetLatestByCriteriaResponseSchema)` to create a new message.
  */
 export const GetLatestByCriteriaResponseSchema: GenMessage<GetLatestByCriteriaResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 15);
+  messageDesc(file_tidemark_v1_event_store, 16);
 
 /**
  * @generated from message tidemark.v1.LatestEvent
@@ -803,7 +846,7 @@ export type LatestEvent = Message<"tidemark.v1.LatestEvent"> & {
  * Use `create(LatestEventSchema)` to create a new message.
  */
 export const LatestEventSchema: GenMessage<LatestEvent> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 16);
+  messageDesc(file_tidemark_v1_event_store, 17);
 
 /**
  * @generated from message tidemark.v1.GetWriteContextRequest
@@ -851,7 +894,7 @@ export type GetWriteContextRequest = Message<"tidemark.v1.GetWriteContextRequest
  * Use `create(GetWriteContextRequestSchema)` to create a new message.
  */
 export const GetWriteContextRequestSchema: GenMessage<GetWriteContextRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 17);
+  messageDesc(file_tidemark_v1_event_store, 18);
 
 /**
  * @generated from message tidemark.v1.GetWriteContextResponse
@@ -889,7 +932,7 @@ export type GetWriteContextResponse = Message<"tidemark.v1.GetWriteContextRespon
  * Use `create(GetWriteContextResponseSchema)` to create a new message.
  */
 export const GetWriteContextResponseSchema: GenMessage<GetWriteContextResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 18);
+  messageDesc(file_tidemark_v1_event_store, 19);
 
 /**
  * @generated from message tidemark.v1.GetWriteResultRequest
@@ -923,7 +966,7 @@ export type GetWriteResultRequest = Message<"tidemark.v1.GetWriteResultRequest">
  * Use `create(GetWriteResultRequestSchema)` to create a new message.
  */
 export const GetWriteResultRequestSchema: GenMessage<GetWriteResultRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 19);
+  messageDesc(file_tidemark_v1_event_store, 20);
 
 /**
  * @generated from message tidemark.v1.GetWriteResultResponse
@@ -954,7 +997,7 @@ export type GetWriteResultResponse = Message<"tidemark.v1.GetWriteResultResponse
  * Use `create(GetWriteResultResponseSchema)` to create a new message.
  */
 export const GetWriteResultResponseSchema: GenMessage<GetWriteResultResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 20);
+  messageDesc(file_tidemark_v1_event_store, 21);
 
 /**
  * @generated from message tidemark.v1.GetDependentsRequest
@@ -997,7 +1040,7 @@ export type GetDependentsRequest = Message<"tidemark.v1.GetDependentsRequest"> &
  * Use `create(GetDependentsRequestSchema)` to create a new message.
  */
 export const GetDependentsRequestSchema: GenMessage<GetDependentsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 21);
+  messageDesc(file_tidemark_v1_event_store, 22);
 
 /**
  * @generated from message tidemark.v1.GetDependentsResponse
@@ -1028,7 +1071,7 @@ export type GetDependentsResponse = Message<"tidemark.v1.GetDependentsResponse">
  * Use `create(GetDependentsResponseSchema)` to create a new message.
  */
 export const GetDependentsResponseSchema: GenMessage<GetDependentsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 22);
+  messageDesc(file_tidemark_v1_event_store, 23);
 
 /**
  * A save that observed an event: an observation had the event's `position`, or the event matches the query of an observation
@@ -1069,7 +1112,7 @@ export type Dependent = Message<"tidemark.v1.Dependent"> & {
  * Use `create(DependentSchema)` to create a new message.
  */
 export const DependentSchema: GenMessage<Dependent> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 23);
+  messageDesc(file_tidemark_v1_event_store, 24);
 
 /**
  * @generated from message tidemark.v1.GetTrackingRequest
@@ -1096,7 +1139,7 @@ export type GetTrackingRequest = Message<"tidemark.v1.GetTrackingRequest"> & {
  * Use `create(GetTrackingRequestSchema)` to create a new message.
  */
 export const GetTrackingRequestSchema: GenMessage<GetTrackingRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 24);
+  messageDesc(file_tidemark_v1_event_store, 25);
 
 /**
  * @generated from message tidemark.v1.GetTrackingResponse
@@ -1120,7 +1163,7 @@ export type GetTrackingResponse = Message<"tidemark.v1.GetTrackingResponse"> & {
  * Use `create(GetTrackingResponseSchema)` to create a new message.
  */
 export const GetTrackingResponseSchema: GenMessage<GetTrackingResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 25);
+  messageDesc(file_tidemark_v1_event_store, 26);
 
 /**
  * @generated from message tidemark.v1.ExplainQueryRequest
@@ -1161,7 +1204,7 @@ export type ExplainQueryRequest = Message<"tidemark.v1.ExplainQueryRequest"> & {
  * Use `create(ExplainQueryRequestSchema)` to create a new message.
  */
 export const ExplainQueryRequestSchema: GenMessage<ExplainQueryRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 26);
+  messageDesc(file_tidemark_v1_event_store, 27);
 
 /**
  * @generated from message tidemark.v1.ExplainQueryResponse
@@ -1255,7 +1298,7 @@ export type ExplainQueryResponse = Message<"tidemark.v1.ExplainQueryResponse"> &
  * Use `create(ExplainQueryResponseSchema)` to create a new message.
  */
 export const ExplainQueryResponseSchema: GenMessage<ExplainQueryResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 27);
+  messageDesc(file_tidemark_v1_event_store, 28);
 
 /**
  * @generated from message tidemark.v1.CriterionPlan
@@ -1294,7 +1337,7 @@ export type CriterionPlan = Message<"tidemark.v1.CriterionPlan"> & {
  * Use `create(CriterionPlanSchema)` to create a new message.
  */
 export const CriterionPlanSchema: GenMessage<CriterionPlan> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 28);
+  messageDesc(file_tidemark_v1_event_store, 29);
 
 /**
  * How fresh the answering node's state was at the read.
@@ -1367,6 +1410,13 @@ export type ReadState = Message<"tidemark.v1.ReadState"> & {
    * @generated from field: optional uint64 cluster_digest = 10;
    */
   clusterDigest?: bigint | undefined;
+
+  /**
+   * An opaque value for `Basis`. Absent below feature level 27.
+   *
+   * @generated from field: optional fixed64 view_token = 11;
+   */
+  viewToken?: bigint | undefined;
 };
 
 /**
@@ -1374,7 +1424,7 @@ export type ReadState = Message<"tidemark.v1.ReadState"> & {
  * Use `create(ReadStateSchema)` to create a new message.
  */
 export const ReadStateSchema: GenMessage<ReadState> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 29);
+  messageDesc(file_tidemark_v1_event_store, 30);
 
 /**
  * @generated from message tidemark.v1.PingRequest
@@ -1391,7 +1441,7 @@ export type PingRequest = Message<"tidemark.v1.PingRequest"> & {
  * Use `create(PingRequestSchema)` to create a new message.
  */
 export const PingRequestSchema: GenMessage<PingRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 30);
+  messageDesc(file_tidemark_v1_event_store, 31);
 
 /**
  * @generated from message tidemark.v1.PingResponse
@@ -1408,7 +1458,7 @@ export type PingResponse = Message<"tidemark.v1.PingResponse"> & {
  * Use `create(PingResponseSchema)` to create a new message.
  */
 export const PingResponseSchema: GenMessage<PingResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 31);
+  messageDesc(file_tidemark_v1_event_store, 32);
 
 /**
  * @generated from message tidemark.v1.GetServerInfoRequest
@@ -1421,7 +1471,7 @@ export type GetServerInfoRequest = Message<"tidemark.v1.GetServerInfoRequest"> &
  * Use `create(GetServerInfoRequestSchema)` to create a new message.
  */
 export const GetServerInfoRequestSchema: GenMessage<GetServerInfoRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 32);
+  messageDesc(file_tidemark_v1_event_store, 33);
 
 /**
  * @generated from message tidemark.v1.GetServerInfoResponse
@@ -1477,7 +1527,7 @@ export type GetServerInfoResponse = Message<"tidemark.v1.GetServerInfoResponse">
  * Use `create(GetServerInfoResponseSchema)` to create a new message.
  */
 export const GetServerInfoResponseSchema: GenMessage<GetServerInfoResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 33);
+  messageDesc(file_tidemark_v1_event_store, 34);
 
 /**
  * A position of this cluster has survived if its `prepare_position` is at most `last_event_id`.
@@ -1508,7 +1558,7 @@ export type Ancestor = Message<"tidemark.v1.Ancestor"> & {
  * Use `create(AncestorSchema)` to create a new message.
  */
 export const AncestorSchema: GenMessage<Ancestor> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 34);
+  messageDesc(file_tidemark_v1_event_store, 35);
 
 /**
  * @generated from message tidemark.v1.Limits
@@ -1567,7 +1617,7 @@ export type Limits = Message<"tidemark.v1.Limits"> & {
  * Use `create(LimitsSchema)` to create a new message.
  */
 export const LimitsSchema: GenMessage<Limits> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_event_store, 35);
+  messageDesc(file_tidemark_v1_event_store, 36);
 
 /**
  * @generated from service tidemark.v1.EventStore

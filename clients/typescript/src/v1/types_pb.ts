@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/types.proto.
  */
 export const file_tidemark_v1_types: GenFile = /*@__PURE__*/
-  fileDesc("Chd0aWRlbWFyay92MS90eXBlcy5wcm90bxILdGlkZW1hcmsudjEiPQoIUG9zaXRpb24SFwoPY29tbWl0X3Bvc2l0aW9uGAEgASgDEhgKEHByZXBhcmVfcG9zaXRpb24YAiABKAMiRAoJQXR0cmlidXRlEgsKA2tleRgBIAEoCRIOCgR0ZXh0GAIgASgJSAASEQoHaW50ZWdlchgDIAEoA0gAQgcKBXZhbHVlIs4BCg9SZWFkQ29uc2lzdGVuY3kSMQoMbGluZWFyaXphYmxlGAEgASgLMhkudGlkZW1hcmsudjEuTGluZWFyaXphYmxlSAASKQoIYXRfbGVhc3QYAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbkgAEiMKBWxvY2FsGAMgASgLMhIudGlkZW1hcmsudjEuTG9jYWxIABIvCgthc19mcmVzaF9hcxgEIAEoCzIYLnRpZGVtYXJrLnYxLkVhcmxpZXJSZWFkSABCBwoFbGV2ZWwiDgoMTGluZWFyaXphYmxlIgcKBUxvY2FsImgKC0VhcmxpZXJSZWFkEhUKDWFwcGxpZWRfaW5kZXgYASABKAQSGAoQYXBwbGllZF9ldmVudF9pZBgCIAEoBBIQCghjbG9ja19tcxgDIAEoBBIWCg5jbHVzdGVyX2RpZ2VzdBgEIAEoBCJ/CgtPYnNlcnZhdGlvbhIhCgVxdWVyeRgBIAEoCzISLnRpZGVtYXJrLnYxLlF1ZXJ5EicKCHBvc2l0aW9uGAIgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24SJAoFYWZ0ZXIYAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiI/CgVRdWVyeRIoCghjcml0ZXJpYRgBIAMoCzIWLnRpZGVtYXJrLnYxLkNyaXRlcmlvbhIMCgR0ZXh0GAIgASgJIisKCUNyaXRlcmlvbhIeCgR0YWdzGAEgAygLMhAudGlkZW1hcmsudjEuVGFnIkIKA1RhZxILCgNrZXkYASABKAkSEAoIb3BlcmF0b3IYAiABKAkSDQoFdmFsdWUYAyABKAkSDQoFZmllbGQYBCABKAki4wYKBUVycm9yEgwKBGNvZGUYASABKAUSDwoHbWVzc2FnZRgCIAEoCRIjCgZyZWFzb24YAyABKA4yEy50aWRlbWFyay52MS5SZWFzb24SOAoQaW52YWxpZF9hcmd1bWVudBgEIAEoCzIcLnRpZGVtYXJrLnYxLkludmFsaWRBcmd1bWVudEgAEjgKEGNvbnRleHRfY29uZmxpY3QYBSABKAsyHC50aWRlbWFyay52MS5Db250ZXh0Q29uZmxpY3RIABJAChRib3VuZGFyeV91bmF2YWlsYWJsZRgGIAEoCzIgLnRpZGVtYXJrLnYxLkJvdW5kYXJ5VW5hdmFpbGFibGVIABIuCgtsZWFkZXJfaGludBgHIAEoCzIXLnRpZGVtYXJrLnYxLkxlYWRlckhpbnRIABI0Cg5saW1pdF9leGNlZWRlZBgIIAEoCzIaLnRpZGVtYXJrLnYxLkxpbWl0RXhjZWVkZWRIABIxCg1ub3RfY2F1Z2h0X3VwGAkgASgLMhgudGlkZW1hcmsudjEuTm90Q2F1Z2h0VXBIABI2Cg9vdXRjb21lX3Vua25vd24YCiABKAsyGy50aWRlbWFyay52MS5PdXRjb21lVW5rbm93bkgAEicKB3N1YmplY3QYCyABKAsyFC50aWRlbWFyay52MS5TdWJqZWN0SAASQQoVdHJhY2tpbmdfbm90X2FkdmFuY2VkGAwgASgLMiAudGlkZW1hcmsudjEuVHJhY2tpbmdOb3RBZHZhbmNlZEgAEj8KFHNjYW5fYnVkZ2V0X2V4Y2VlZGVkGA0gASgLMh8udGlkZW1hcmsudjEuU2NhbkJ1ZGdldEV4Y2VlZGVkSAASNgoPc3Vic2NyaWJlcl9idXN5GA4gASgLMhsudGlkZW1hcmsudjEuU3Vic2NyaWJlckJ1c3lIABI2Cg9tZW1iZXJfb3V0ZGF0ZWQYDyABKAsyGy50aWRlbWFyay52MS5NZW1iZXJPdXRkYXRlZEgAEjYKD2hpc3RvcnlfcmVtb3ZlZBgQIAEoCzIbLnRpZGVtYXJrLnYxLkhpc3RvcnlSZW1vdmVkSAASMAoMaGlzdG9yeV9sb3N0GBEgASgLMhgudGlkZW1hcmsudjEuSGlzdG9yeUxvc3RIAEIICgZkZXRhaWwiZAoPSW52YWxpZEFyZ3VtZW50Eg0KBWZpZWxkGAEgASgJEgsKA3doeRgCIAEoCRIPCgJhdBgDIAEoDUgAiAEBEgwKBGtpbmQYBCABKAkSDwoHaW5zdGVhZBgFIAEoCUIFCgNfYXQijQEKD0NvbnRleHRDb25mbGljdBIZChFvYnNlcnZhdGlvbl9pbmRleBgBIAEoDRInCghleHBlY3RlZBgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiUKBmFjdHVhbBgDIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEg8KB3JlbW92ZWQYBCABKAgiOwoOSGlzdG9yeVJlbW92ZWQSKQoKcmVtb3ZlZF90bxgBIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uIjsKC0hpc3RvcnlMb3N0EiwKDWxhc3RfcG9zaXRpb24YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiJHChNCb3VuZGFyeVVuYXZhaWxhYmxlEhAKCGJvdW5kYXJ5GAEgASgJEg8KB2ZhaWx1cmUYAiABKAkSDQoFb3RoZXIYAyABKAkiLgoKTGVhZGVySGludBIPCgdub2RlX2lkGAEgASgEEg8KB2FkZHJlc3MYAiABKAkidAoNTGltaXRFeGNlZWRlZBINCgVsaW1pdBgBIAEoCRIPCgdtYXhpbXVtGAIgASgEEg4KBmFjdHVhbBgDIAEoBBIkCgRraW5kGAQgASgOMhYudGlkZW1hcmsudjEuTGltaXRLaW5kEg0KBWZpZWxkGAUgASgJIkAKC05vdENhdWdodFVwEhgKEGFwcGxpZWRfZXZlbnRfaWQYASABKAQSFwoPd2FudGVkX2V2ZW50X2lkGAIgASgEIjoKDk91dGNvbWVVbmtub3duEigKBWNhdXNlGAEgASgOMhkudGlkZW1hcmsudjEuVW5rbm93bkNhdXNlIk4KDk1lbWJlck91dGRhdGVkEg8KB25vZGVfaWQYASABKAQSFQoNZmVhdHVyZV9sZXZlbBgCIAEoDRIUCgxuZWVkZWRfbGV2ZWwYAyABKA0iFwoHU3ViamVjdBIMCgR3aGF0GAEgASgJIkUKE1RyYWNraW5nTm90QWR2YW5jZWQSDgoGc291cmNlGAEgASgJEg0KBWdpdmVuGAIgASgEEg8KB2N1cnJlbnQYAyABKAQiUAoOU3Vic2NyaWJlckJ1c3kSFwoPc3Vic2NyaWJlcl9uYW1lGAEgASgJEg8KB25vZGVfaWQYAiABKAQSFAoMcmVtYWluaW5nX21zGAMgASgEIlMKElNjYW5CdWRnZXRFeGNlZWRlZBINCgVsaW1pdBgBIAEoCRIPCgdtYXhpbXVtGAIgASgEEg0KBWluZGV4GAMgASgNEg4KBmZpZWxkcxgEIAMoCSpZCglEaXJlY3Rpb24SGQoVRElSRUNUSU9OX1VOU1BFQ0lGSUVEEAASFwoTRElSRUNUSU9OX0FTQ0VORElORxABEhgKFERJUkVDVElPTl9ERVNDRU5ESU5HEAIqjAYKBlJlYXNvbhIWChJSRUFTT05fVU5TUEVDSUZJRUQQABITCg9JTlZBTElEX1JFUVVFU1QQARIaChZJREVNUE9URU5DWV9LRVlfUkVVU0VEEAISFAoQQ09OVEVYVF9DT05GTElDVBADEhQKEEJPVU5EQVJZX1VOS05PV04QBBIZChVCT1VOREFSWV9QUk9WSVNJT05JTkcQBRITCg9CT1VOREFSWV9GQUlMRUQQBhIaChZCT1VOREFSWV9OT1RfSU5TVEFMTEVEEAcSEwoPQk9VTkRBUllfRVhJU1RTEAgSGwoXQk9VTkRBUllfSEFTSF9DT0xMSVNJT04QCRIOCgpOT1RfTEVBREVSEAoSDQoJTk9fUVVPUlVNEAsSDAoIU1RPUFBJTkcQDBIOCgpSRUNPVkVSSU5HEA0SEwoPT1VUQ09NRV9VTktOT1dOEA4SEgoOTElNSVRfRVhDRUVERUQQDxIRCg1OT1RfQ0FVR0hUX1VQEBASFQoRREVBRExJTkVfRVhDRUVERUQQERIRCg1OT1RfU1VQUE9SVEVEEBISDAoISU5URVJOQUwQExINCglOT1RfRk9VTkQQFBIZChVUUkFDS0lOR19OT1RfQURWQU5DRUQQFRIQCgxJTkRFWF9FWElTVFMQFhIYChRTQ0FOX0JVREdFVF9FWENFRURFRBAXEhUKEUJPVU5EQVJZX0lOQUNUSVZFEBgSFQoRUEVSTUlTU0lPTl9ERU5JRUQQGRIOCgpMRUFTRV9MT1NUEBoSFAoQQk9VTkRBUllfREVMRVRFRBAbEhMKD1NVQlNDUklCRVJfQlVTWRAcEhIKDkVWRU5UX0hBUFBFTkVEEB0SEAoMR1JPVVBfRVhJU1RTEB4SFQoRTUVNQkVSU19VTkNIQU5HRUQQHxITCg9NRU1CRVJfT1VUREFURUQQIBITCg9VTkFVVEhFTlRJQ0FURUQQIRIRCg1PVEhFUl9DTFVTVEVSECISEwoPSElTVE9SWV9SRU1PVkVEECMSEAoMSElTVE9SWV9MT1NUECQqUgoJTGltaXRLaW5kEhoKFkxJTUlUX0tJTkRfVU5TUEVDSUZJRUQQABITCg9MSU1JVF9LSU5EX1NJWkUQARIUChBMSU1JVF9LSU5EX1FVRVVFEAIqiAEKDFVua25vd25DYXVzZRIdChlVTktOT1dOX0NBVVNFX1VOU1BFQ0lGSUVEEAASIQodVU5LTk9XTl9DQVVTRV9MRUFERVJTSElQX0xPU1QQARIaChZVTktOT1dOX0NBVVNFX0RFQURMSU5FEAISGgoWVU5LTk9XTl9DQVVTRV9TVE9QUElORxADYgZwcm90bzM");
+  fileDesc("Chd0aWRlbWFyay92MS90eXBlcy5wcm90bxILdGlkZW1hcmsudjEiPQoIUG9zaXRpb24SFwoPY29tbWl0X3Bvc2l0aW9uGAEgASgDEhgKEHByZXBhcmVfcG9zaXRpb24YAiABKAMiRAoJQXR0cmlidXRlEgsKA2tleRgBIAEoCRIOCgR0ZXh0GAIgASgJSAASEQoHaW50ZWdlchgDIAEoA0gAQgcKBXZhbHVlIv0BCg9SZWFkQ29uc2lzdGVuY3kSMQoMbGluZWFyaXphYmxlGAEgASgLMhkudGlkZW1hcmsudjEuTGluZWFyaXphYmxlSAASKQoIYXRfbGVhc3QYAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbkgAEiMKBWxvY2FsGAMgASgLMhIudGlkZW1hcmsudjEuTG9jYWxIABIvCgthc19mcmVzaF9hcxgEIAEoCzIYLnRpZGVtYXJrLnYxLkVhcmxpZXJSZWFkSAASLQoKb3B0aW1pc3RpYxgFIAEoCzIXLnRpZGVtYXJrLnYxLk9wdGltaXN0aWNIAEIHCgVsZXZlbCIOCgxMaW5lYXJpemFibGUiBwoFTG9jYWwiDAoKT3B0aW1pc3RpYyJoCgtFYXJsaWVyUmVhZBIVCg1hcHBsaWVkX2luZGV4GAEgASgEEhgKEGFwcGxpZWRfZXZlbnRfaWQYAiABKAQSEAoIY2xvY2tfbXMYAyABKAQSFgoOY2x1c3Rlcl9kaWdlc3QYBCABKAQifwoLT2JzZXJ2YXRpb24SIQoFcXVlcnkYASABKAsyEi50aWRlbWFyay52MS5RdWVyeRInCghwb3NpdGlvbhgCIAEoCzIVLnRpZGVtYXJrLnYxLlBvc2l0aW9uEiQKBWFmdGVyGAMgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iPwoFUXVlcnkSKAoIY3JpdGVyaWEYASADKAsyFi50aWRlbWFyay52MS5Dcml0ZXJpb24SDAoEdGV4dBgCIAEoCSIrCglDcml0ZXJpb24SHgoEdGFncxgBIAMoCzIQLnRpZGVtYXJrLnYxLlRhZyJCCgNUYWcSCwoDa2V5GAEgASgJEhAKCG9wZXJhdG9yGAIgASgJEg0KBXZhbHVlGAMgASgJEg0KBWZpZWxkGAQgASgJIuMGCgVFcnJvchIMCgRjb2RlGAEgASgFEg8KB21lc3NhZ2UYAiABKAkSIwoGcmVhc29uGAMgASgOMhMudGlkZW1hcmsudjEuUmVhc29uEjgKEGludmFsaWRfYXJndW1lbnQYBCABKAsyHC50aWRlbWFyay52MS5JbnZhbGlkQXJndW1lbnRIABI4ChBjb250ZXh0X2NvbmZsaWN0GAUgASgLMhwudGlkZW1hcmsudjEuQ29udGV4dENvbmZsaWN0SAASQAoUYm91bmRhcnlfdW5hdmFpbGFibGUYBiABKAsyIC50aWRlbWFyay52MS5Cb3VuZGFyeVVuYXZhaWxhYmxlSAASLgoLbGVhZGVyX2hpbnQYByABKAsyFy50aWRlbWFyay52MS5MZWFkZXJIaW50SAASNAoObGltaXRfZXhjZWVkZWQYCCABKAsyGi50aWRlbWFyay52MS5MaW1pdEV4Y2VlZGVkSAASMQoNbm90X2NhdWdodF91cBgJIAEoCzIYLnRpZGVtYXJrLnYxLk5vdENhdWdodFVwSAASNgoPb3V0Y29tZV91bmtub3duGAogASgLMhsudGlkZW1hcmsudjEuT3V0Y29tZVVua25vd25IABInCgdzdWJqZWN0GAsgASgLMhQudGlkZW1hcmsudjEuU3ViamVjdEgAEkEKFXRyYWNraW5nX25vdF9hZHZhbmNlZBgMIAEoCzIgLnRpZGVtYXJrLnYxLlRyYWNraW5nTm90QWR2YW5jZWRIABI/ChRzY2FuX2J1ZGdldF9leGNlZWRlZBgNIAEoCzIfLnRpZGVtYXJrLnYxLlNjYW5CdWRnZXRFeGNlZWRlZEgAEjYKD3N1YnNjcmliZXJfYnVzeRgOIAEoCzIbLnRpZGVtYXJrLnYxLlN1YnNjcmliZXJCdXN5SAASNgoPbWVtYmVyX291dGRhdGVkGA8gASgLMhsudGlkZW1hcmsudjEuTWVtYmVyT3V0ZGF0ZWRIABI2Cg9oaXN0b3J5X3JlbW92ZWQYECABKAsyGy50aWRlbWFyay52MS5IaXN0b3J5UmVtb3ZlZEgAEjAKDGhpc3RvcnlfbG9zdBgRIAEoCzIYLnRpZGVtYXJrLnYxLkhpc3RvcnlMb3N0SABCCAoGZGV0YWlsImQKD0ludmFsaWRBcmd1bWVudBINCgVmaWVsZBgBIAEoCRILCgN3aHkYAiABKAkSDwoCYXQYAyABKA1IAIgBARIMCgRraW5kGAQgASgJEg8KB2luc3RlYWQYBSABKAlCBQoDX2F0Io0BCg9Db250ZXh0Q29uZmxpY3QSGQoRb2JzZXJ2YXRpb25faW5kZXgYASABKA0SJwoIZXhwZWN0ZWQYAiABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIlCgZhY3R1YWwYAyABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbhIPCgdyZW1vdmVkGAQgASgIIjsKDkhpc3RvcnlSZW1vdmVkEikKCnJlbW92ZWRfdG8YASABKAsyFS50aWRlbWFyay52MS5Qb3NpdGlvbiI7CgtIaXN0b3J5TG9zdBIsCg1sYXN0X3Bvc2l0aW9uGAEgASgLMhUudGlkZW1hcmsudjEuUG9zaXRpb24iRwoTQm91bmRhcnlVbmF2YWlsYWJsZRIQCghib3VuZGFyeRgBIAEoCRIPCgdmYWlsdXJlGAIgASgJEg0KBW90aGVyGAMgASgJIi4KCkxlYWRlckhpbnQSDwoHbm9kZV9pZBgBIAEoBBIPCgdhZGRyZXNzGAIgASgJInQKDUxpbWl0RXhjZWVkZWQSDQoFbGltaXQYASABKAkSDwoHbWF4aW11bRgCIAEoBBIOCgZhY3R1YWwYAyABKAQSJAoEa2luZBgEIAEoDjIWLnRpZGVtYXJrLnYxLkxpbWl0S2luZBINCgVmaWVsZBgFIAEoCSJACgtOb3RDYXVnaHRVcBIYChBhcHBsaWVkX2V2ZW50X2lkGAEgASgEEhcKD3dhbnRlZF9ldmVudF9pZBgCIAEoBCI6Cg5PdXRjb21lVW5rbm93bhIoCgVjYXVzZRgBIAEoDjIZLnRpZGVtYXJrLnYxLlVua25vd25DYXVzZSJOCg5NZW1iZXJPdXRkYXRlZBIPCgdub2RlX2lkGAEgASgEEhUKDWZlYXR1cmVfbGV2ZWwYAiABKA0SFAoMbmVlZGVkX2xldmVsGAMgASgNIhcKB1N1YmplY3QSDAoEd2hhdBgBIAEoCSJFChNUcmFja2luZ05vdEFkdmFuY2VkEg4KBnNvdXJjZRgBIAEoCRINCgVnaXZlbhgCIAEoBBIPCgdjdXJyZW50GAMgASgEIlAKDlN1YnNjcmliZXJCdXN5EhcKD3N1YnNjcmliZXJfbmFtZRgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhQKDHJlbWFpbmluZ19tcxgDIAEoBCJTChJTY2FuQnVkZ2V0RXhjZWVkZWQSDQoFbGltaXQYASABKAkSDwoHbWF4aW11bRgCIAEoBBINCgVpbmRleBgDIAEoDRIOCgZmaWVsZHMYBCADKAkqWQoJRGlyZWN0aW9uEhkKFURJUkVDVElPTl9VTlNQRUNJRklFRBAAEhcKE0RJUkVDVElPTl9BU0NFTkRJTkcQARIYChRESVJFQ1RJT05fREVTQ0VORElORxACKowGCgZSZWFzb24SFgoSUkVBU09OX1VOU1BFQ0lGSUVEEAASEwoPSU5WQUxJRF9SRVFVRVNUEAESGgoWSURFTVBPVEVOQ1lfS0VZX1JFVVNFRBACEhQKEENPTlRFWFRfQ09ORkxJQ1QQAxIUChBCT1VOREFSWV9VTktOT1dOEAQSGQoVQk9VTkRBUllfUFJPVklTSU9OSU5HEAUSEwoPQk9VTkRBUllfRkFJTEVEEAYSGgoWQk9VTkRBUllfTk9UX0lOU1RBTExFRBAHEhMKD0JPVU5EQVJZX0VYSVNUUxAIEhsKF0JPVU5EQVJZX0hBU0hfQ09MTElTSU9OEAkSDgoKTk9UX0xFQURFUhAKEg0KCU5PX1FVT1JVTRALEgwKCFNUT1BQSU5HEAwSDgoKUkVDT1ZFUklORxANEhMKD09VVENPTUVfVU5LTk9XThAOEhIKDkxJTUlUX0VYQ0VFREVEEA8SEQoNTk9UX0NBVUdIVF9VUBAQEhUKEURFQURMSU5FX0VYQ0VFREVEEBESEQoNTk9UX1NVUFBPUlRFRBASEgwKCElOVEVSTkFMEBMSDQoJTk9UX0ZPVU5EEBQSGQoVVFJBQ0tJTkdfTk9UX0FEVkFOQ0VEEBUSEAoMSU5ERVhfRVhJU1RTEBYSGAoUU0NBTl9CVURHRVRfRVhDRUVERUQQFxIVChFCT1VOREFSWV9JTkFDVElWRRAYEhUKEVBFUk1JU1NJT05fREVOSUVEEBkSDgoKTEVBU0VfTE9TVBAaEhQKEEJPVU5EQVJZX0RFTEVURUQQGxITCg9TVUJTQ1JJQkVSX0JVU1kQHBISCg5FVkVOVF9IQVBQRU5FRBAdEhAKDEdST1VQX0VYSVNUUxAeEhUKEU1FTUJFUlNfVU5DSEFOR0VEEB8SEwoPTUVNQkVSX09VVERBVEVEECASEwoPVU5BVVRIRU5USUNBVEVEECESEQoNT1RIRVJfQ0xVU1RFUhAiEhMKD0hJU1RPUllfUkVNT1ZFRBAjEhAKDEhJU1RPUllfTE9TVBAkKlIKCUxpbWl0S2luZBIaChZMSU1JVF9LSU5EX1VOU1BFQ0lGSUVEEAASEwoPTElNSVRfS0lORF9TSVpFEAESFAoQTElNSVRfS0lORF9RVUVVRRACKogBCgxVbmtub3duQ2F1c2USHQoZVU5LTk9XTl9DQVVTRV9VTlNQRUNJRklFRBAAEiEKHVVOS05PV05fQ0FVU0VfTEVBREVSU0hJUF9MT1NUEAESGgoWVU5LTk9XTl9DQVVTRV9ERUFETElORRACEhoKFlVOS05PV05fQ0FVU0VfU1RPUFBJTkcQA2IGcHJvdG8z");
 
 /**
  * An opaque, ordered token, comparable within one boundary only. (0,0) is the start and is never assigned to
@@ -113,6 +113,15 @@ export type ReadConsistency = Message<"tidemark.v1.ReadConsistency"> & {
      */
     value: EarlierRead;
     case: "asFreshAs";
+  } | {
+    /**
+     * For a decision whose append has a `Basis`. A response with a `view_token` may be stale; any other is linearizable.
+     * Only `GetEvents`, and a short `GetLatestByCriteria` of one page, skip the quorum.
+     *
+     * @generated from field: tidemark.v1.Optimistic optimistic = 5;
+     */
+    value: Optimistic;
+    case: "optimistic";
   } | { case: undefined; value?: undefined };
 };
 
@@ -150,6 +159,19 @@ export const LocalSchema: GenMessage<Local> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_types, 4);
 
 /**
+ * @generated from message tidemark.v1.Optimistic
+ */
+export type Optimistic = Message<"tidemark.v1.Optimistic"> & {
+};
+
+/**
+ * Describes the message tidemark.v1.Optimistic.
+ * Use `create(OptimisticSchema)` to create a new message.
+ */
+export const OptimisticSchema: GenMessage<Optimistic> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_types, 5);
+
+/**
  * These fields of the `ReadState` of an earlier read.
  *
  * @generated from message tidemark.v1.EarlierRead
@@ -181,7 +203,7 @@ export type EarlierRead = Message<"tidemark.v1.EarlierRead"> & {
  * Use `create(EarlierReadSchema)` to create a new message.
  */
 export const EarlierReadSchema: GenMessage<EarlierRead> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 5);
+  messageDesc(file_tidemark_v1_types, 6);
 
 /**
  * A condition of a save. Set `position` or `after`.
@@ -214,7 +236,7 @@ export type Observation = Message<"tidemark.v1.Observation"> & {
  * Use `create(ObservationSchema)` to create a new message.
  */
 export const ObservationSchema: GenMessage<Observation> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 6);
+  messageDesc(file_tidemark_v1_types, 7);
 
 /**
  * An event must match at least one criterion. Set `criteria` or `text`.
@@ -240,7 +262,7 @@ export type Query = Message<"tidemark.v1.Query"> & {
  * Use `create(QuerySchema)` to create a new message.
  */
 export const QuerySchema: GenMessage<Query> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 7);
+  messageDesc(file_tidemark_v1_types, 8);
 
 /**
  * All tags must match.
@@ -259,7 +281,7 @@ export type Criterion = Message<"tidemark.v1.Criterion"> & {
  * Use `create(CriterionSchema)` to create a new message.
  */
 export const CriterionSchema: GenMessage<Criterion> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 8);
+  messageDesc(file_tidemark_v1_types, 9);
 
 /**
  * Compares the values of an event with `value`. Set `key` or `field`.
@@ -300,7 +322,7 @@ export type Tag = Message<"tidemark.v1.Tag"> & {
  * Use `create(TagSchema)` to create a new message.
  */
 export const TagSchema: GenMessage<Tag> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 9);
+  messageDesc(file_tidemark_v1_types, 10);
 
 /**
  * The typed detail of every error. A unary call carries it in the gRPC status details, beside a google.rpc.ErrorInfo
@@ -421,7 +443,7 @@ export type Error = Message<"tidemark.v1.Error"> & {
  * Use `create(ErrorSchema)` to create a new message.
  */
 export const ErrorSchema: GenMessage<Error> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 10);
+  messageDesc(file_tidemark_v1_types, 11);
 
 /**
  * @generated from message tidemark.v1.InvalidArgument
@@ -466,7 +488,7 @@ export type InvalidArgument = Message<"tidemark.v1.InvalidArgument"> & {
  * Use `create(InvalidArgumentSchema)` to create a new message.
  */
 export const InvalidArgumentSchema: GenMessage<InvalidArgument> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 11);
+  messageDesc(file_tidemark_v1_types, 12);
 
 /**
  * @generated from message tidemark.v1.ContextConflict
@@ -500,7 +522,7 @@ export type ContextConflict = Message<"tidemark.v1.ContextConflict"> & {
  * Use `create(ContextConflictSchema)` to create a new message.
  */
 export const ContextConflictSchema: GenMessage<ContextConflict> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 12);
+  messageDesc(file_tidemark_v1_types, 13);
 
 /**
  * @generated from message tidemark.v1.HistoryRemoved
@@ -519,7 +541,7 @@ export type HistoryRemoved = Message<"tidemark.v1.HistoryRemoved"> & {
  * Use `create(HistoryRemovedSchema)` to create a new message.
  */
 export const HistoryRemovedSchema: GenMessage<HistoryRemoved> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 13);
+  messageDesc(file_tidemark_v1_types, 14);
 
 /**
  * @generated from message tidemark.v1.HistoryLost
@@ -538,7 +560,7 @@ export type HistoryLost = Message<"tidemark.v1.HistoryLost"> & {
  * Use `create(HistoryLostSchema)` to create a new message.
  */
 export const HistoryLostSchema: GenMessage<HistoryLost> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 14);
+  messageDesc(file_tidemark_v1_types, 15);
 
 /**
  * @generated from message tidemark.v1.BoundaryUnavailable
@@ -569,7 +591,7 @@ export type BoundaryUnavailable = Message<"tidemark.v1.BoundaryUnavailable"> & {
  * Use `create(BoundaryUnavailableSchema)` to create a new message.
  */
 export const BoundaryUnavailableSchema: GenMessage<BoundaryUnavailable> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 15);
+  messageDesc(file_tidemark_v1_types, 16);
 
 /**
  * @generated from message tidemark.v1.LeaderHint
@@ -593,7 +615,7 @@ export type LeaderHint = Message<"tidemark.v1.LeaderHint"> & {
  * Use `create(LeaderHintSchema)` to create a new message.
  */
 export const LeaderHintSchema: GenMessage<LeaderHint> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 16);
+  messageDesc(file_tidemark_v1_types, 17);
 
 /**
  * @generated from message tidemark.v1.LimitExceeded
@@ -634,7 +656,7 @@ export type LimitExceeded = Message<"tidemark.v1.LimitExceeded"> & {
  * Use `create(LimitExceededSchema)` to create a new message.
  */
 export const LimitExceededSchema: GenMessage<LimitExceeded> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 17);
+  messageDesc(file_tidemark_v1_types, 18);
 
 /**
  * @generated from message tidemark.v1.NotCaughtUp
@@ -656,7 +678,7 @@ export type NotCaughtUp = Message<"tidemark.v1.NotCaughtUp"> & {
  * Use `create(NotCaughtUpSchema)` to create a new message.
  */
 export const NotCaughtUpSchema: GenMessage<NotCaughtUp> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 18);
+  messageDesc(file_tidemark_v1_types, 19);
 
 /**
  * @generated from message tidemark.v1.OutcomeUnknown
@@ -673,7 +695,7 @@ export type OutcomeUnknown = Message<"tidemark.v1.OutcomeUnknown"> & {
  * Use `create(OutcomeUnknownSchema)` to create a new message.
  */
 export const OutcomeUnknownSchema: GenMessage<OutcomeUnknown> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 19);
+  messageDesc(file_tidemark_v1_types, 20);
 
 /**
  * @generated from message tidemark.v1.MemberOutdated
@@ -704,7 +726,7 @@ export type MemberOutdated = Message<"tidemark.v1.MemberOutdated"> & {
  * Use `create(MemberOutdatedSchema)` to create a new message.
  */
 export const MemberOutdatedSchema: GenMessage<MemberOutdated> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 20);
+  messageDesc(file_tidemark_v1_types, 21);
 
 /**
  * The subject of an error that has no detail type of its own.
@@ -723,7 +745,7 @@ export type Subject = Message<"tidemark.v1.Subject"> & {
  * Use `create(SubjectSchema)` to create a new message.
  */
 export const SubjectSchema: GenMessage<Subject> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 21);
+  messageDesc(file_tidemark_v1_types, 22);
 
 /**
  * @generated from message tidemark.v1.TrackingNotAdvanced
@@ -752,7 +774,7 @@ export type TrackingNotAdvanced = Message<"tidemark.v1.TrackingNotAdvanced"> & {
  * Use `create(TrackingNotAdvancedSchema)` to create a new message.
  */
 export const TrackingNotAdvancedSchema: GenMessage<TrackingNotAdvanced> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 22);
+  messageDesc(file_tidemark_v1_types, 23);
 
 /**
  * @generated from message tidemark.v1.SubscriberBusy
@@ -783,7 +805,7 @@ export type SubscriberBusy = Message<"tidemark.v1.SubscriberBusy"> & {
  * Use `create(SubscriberBusySchema)` to create a new message.
  */
 export const SubscriberBusySchema: GenMessage<SubscriberBusy> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 23);
+  messageDesc(file_tidemark_v1_types, 24);
 
 /**
  * @generated from message tidemark.v1.ScanBudgetExceeded
@@ -822,7 +844,7 @@ export type ScanBudgetExceeded = Message<"tidemark.v1.ScanBudgetExceeded"> & {
  * Use `create(ScanBudgetExceededSchema)` to create a new message.
  */
 export const ScanBudgetExceededSchema: GenMessage<ScanBudgetExceeded> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_types, 24);
+  messageDesc(file_tidemark_v1_types, 25);
 
 /**
  * @generated from enum tidemark.v1.Direction

@@ -35,7 +35,7 @@ class EventToSave(_message.Message):
     def __init__(self, event_id: _Optional[str] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., metadata: _Optional[bytes] = ..., content_type: _Optional[str] = ..., attributes: _Optional[_Iterable[_Union[_types_pb2.Attribute, _Mapping]]] = ..., deliver_at_ms: _Optional[int] = ..., delay_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., fire_if: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ...) -> None: ...
 
 class SaveEventsRequest(_message.Message):
-    __slots__ = ("boundary", "events", "consistency", "idempotency_key", "tracking", "traceparent", "tracestate", "fingerprint")
+    __slots__ = ("boundary", "events", "consistency", "idempotency_key", "tracking", "traceparent", "tracestate", "fingerprint", "basis")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
@@ -44,6 +44,7 @@ class SaveEventsRequest(_message.Message):
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     TRACESTATE_FIELD_NUMBER: _ClassVar[int]
     FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
+    BASIS_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     events: _containers.RepeatedCompositeFieldContainer[EventToSave]
     consistency: _containers.RepeatedCompositeFieldContainer[_types_pb2.Observation]
@@ -52,7 +53,18 @@ class SaveEventsRequest(_message.Message):
     traceparent: str
     tracestate: str
     fingerprint: str
-    def __init__(self, boundary: _Optional[str] = ..., events: _Optional[_Iterable[_Union[EventToSave, _Mapping]]] = ..., consistency: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., idempotency_key: _Optional[str] = ..., tracking: _Optional[_Union[Tracking, _Mapping]] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ..., fingerprint: _Optional[str] = ...) -> None: ...
+    basis: Basis
+    def __init__(self, boundary: _Optional[str] = ..., events: _Optional[_Iterable[_Union[EventToSave, _Mapping]]] = ..., consistency: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., idempotency_key: _Optional[str] = ..., tracking: _Optional[_Union[Tracking, _Mapping]] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ..., fingerprint: _Optional[str] = ..., basis: _Optional[_Union[Basis, _Mapping]] = ...) -> None: ...
+
+class Basis(_message.Message):
+    __slots__ = ("view_token", "first_position", "expires_at_ms")
+    VIEW_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    FIRST_POSITION_FIELD_NUMBER: _ClassVar[int]
+    EXPIRES_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    view_token: int
+    first_position: _types_pb2.Position
+    expires_at_ms: int
+    def __init__(self, view_token: _Optional[int] = ..., first_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., expires_at_ms: _Optional[int] = ...) -> None: ...
 
 class Tracking(_message.Message):
     __slots__ = ("source", "position")
@@ -417,7 +429,7 @@ class CriterionPlan(_message.Message):
     def __init__(self, criterion: _Optional[_Union[_types_pb2.Criterion, _Mapping]] = ..., indexes: _Optional[_Iterable[str]] = ..., description: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ...) -> None: ...
 
 class ReadState(_message.Message):
-    __slots__ = ("node_id", "applied_index", "applied_event_id", "clock_ms", "leader_contact_ms", "head_position", "removed_to", "incarnation", "erased_id", "cluster_digest")
+    __slots__ = ("node_id", "applied_index", "applied_event_id", "clock_ms", "leader_contact_ms", "head_position", "removed_to", "incarnation", "erased_id", "cluster_digest", "view_token")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     APPLIED_INDEX_FIELD_NUMBER: _ClassVar[int]
     APPLIED_EVENT_ID_FIELD_NUMBER: _ClassVar[int]
@@ -428,6 +440,7 @@ class ReadState(_message.Message):
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     ERASED_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_DIGEST_FIELD_NUMBER: _ClassVar[int]
+    VIEW_TOKEN_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     applied_index: int
     applied_event_id: int
@@ -438,7 +451,8 @@ class ReadState(_message.Message):
     incarnation: int
     erased_id: int
     cluster_digest: int
-    def __init__(self, node_id: _Optional[int] = ..., applied_index: _Optional[int] = ..., applied_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., leader_contact_ms: _Optional[int] = ..., head_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., incarnation: _Optional[int] = ..., erased_id: _Optional[int] = ..., cluster_digest: _Optional[int] = ...) -> None: ...
+    view_token: int
+    def __init__(self, node_id: _Optional[int] = ..., applied_index: _Optional[int] = ..., applied_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., leader_contact_ms: _Optional[int] = ..., head_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., incarnation: _Optional[int] = ..., erased_id: _Optional[int] = ..., cluster_digest: _Optional[int] = ..., view_token: _Optional[int] = ...) -> None: ...
 
 class PingRequest(_message.Message):
     __slots__ = ("payload",)

@@ -132,22 +132,28 @@ class Attribute(_message.Message):
     def __init__(self, key: _Optional[str] = ..., text: _Optional[str] = ..., integer: _Optional[int] = ...) -> None: ...
 
 class ReadConsistency(_message.Message):
-    __slots__ = ("linearizable", "at_least", "local", "as_fresh_as")
+    __slots__ = ("linearizable", "at_least", "local", "as_fresh_as", "optimistic")
     LINEARIZABLE_FIELD_NUMBER: _ClassVar[int]
     AT_LEAST_FIELD_NUMBER: _ClassVar[int]
     LOCAL_FIELD_NUMBER: _ClassVar[int]
     AS_FRESH_AS_FIELD_NUMBER: _ClassVar[int]
+    OPTIMISTIC_FIELD_NUMBER: _ClassVar[int]
     linearizable: Linearizable
     at_least: Position
     local: Local
     as_fresh_as: EarlierRead
-    def __init__(self, linearizable: _Optional[_Union[Linearizable, _Mapping]] = ..., at_least: _Optional[_Union[Position, _Mapping]] = ..., local: _Optional[_Union[Local, _Mapping]] = ..., as_fresh_as: _Optional[_Union[EarlierRead, _Mapping]] = ...) -> None: ...
+    optimistic: Optimistic
+    def __init__(self, linearizable: _Optional[_Union[Linearizable, _Mapping]] = ..., at_least: _Optional[_Union[Position, _Mapping]] = ..., local: _Optional[_Union[Local, _Mapping]] = ..., as_fresh_as: _Optional[_Union[EarlierRead, _Mapping]] = ..., optimistic: _Optional[_Union[Optimistic, _Mapping]] = ...) -> None: ...
 
 class Linearizable(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class Local(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class Optimistic(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 

@@ -8,6 +8,7 @@ public final class DecideOptions {
   int attemptsMax;
 
   int eventsMax = 100_000;
+  boolean isOptimistic;
 
   DecideOptions() {}
 
@@ -42,6 +43,17 @@ public final class DecideOptions {
    */
   public DecideOptions attemptsMax(int attempts) {
     attemptsMax = Options.positive("attemptsMax", attempts);
+    return this;
+  }
+
+  /**
+   * Decides first on the state of one node, which saves a round trip between the members. The
+   * events are saved only if that state is still current. Any other result is discarded, and the
+   * decision is made as usual. So the function may see a stale state, runs twice for a refusal, and
+   * also runs for a known {@link #key}. Off by default.
+   */
+  public DecideOptions optimistic(boolean isOptimistic) {
+    this.isOptimistic = isOptimistic;
     return this;
   }
 

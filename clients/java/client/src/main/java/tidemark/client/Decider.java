@@ -5,6 +5,7 @@ import static tidemark.client.Time.now;
 
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.ThreadLocalRandom;
 import tidemark.v1.ReadState;
 import tidemark.v1.Reason;
@@ -48,6 +49,10 @@ record Decider<X extends Exception>(
     long giveUpAt = 0;
     int pauseFactor = 1;
     try {
+      Optional<Written> early = options.isOptimistic ? tryOptimistically(reader) : Optional.empty();
+      if (early.isPresent()) {
+        return new Decided(early, 1);
+      }
       for (int attempt = 1; ; attempt++) {
         long began = now();
         Outcome outcome = attempt(reader, attempt);
@@ -100,14 +105,8 @@ record Decider<X extends Exception>(
     if (events.isEmpty()) {
       return new Outcome(Optional.empty(), null);
     }
-    var save = new SaveOptions();
-    save.request.mergeFrom(options.save.request.build());
-    for (int index = 0; index < facts.size(); index++) {
-      save.observe(Observation.at(Latest.queryOf(facts.get(index)), found.get(index).position()));
-    }
     try {
-      return new Outcome(
-          Optional.of(Save.of(boundary, events, save, bond).stamped(context).send(calls)), null);
+      return new Outcome(Optional.of(saveOf(reader, found, events).send(calls)), null);
     } catch (ConflictException conflict) {
       return new Outcome(Optional.empty(), conflict);
     } catch (ApiException e) {
@@ -115,6 +114,40 @@ record Decider<X extends Exception>(
           e.reason() == Reason.IDEMPOTENCY_KEY_REUSED ? lookUp(bond, null) : Optional.empty();
       return new Outcome(Optional.of(meanwhile.orElseThrow(() -> e)), null);
     }
+  }
+
+  /** Only an append validates the view, so no other result counts. */
+  private Optional<Written> tryOptimistically(FactReader reader) {
+    List<Found> found = null;
+    try {
+      reader.isOptimistic = true;
+      found = reader.read();
+      List<NewEvent> events = decision.decide(new DecisionContext(found, 1));
+      return events.isEmpty()
+          ? Optional.empty()
+          : Optional.of(saveOf(reader, found, events).send(calls));
+    } catch (OutcomeUnknownException | UnavailableException | CancellationException e) {
+      throw e;
+    } catch (Exception e) {
+      if (e instanceof InterruptedException) {
+        Thread.currentThread().interrupt();
+      } else if (found == null) {
+        reader.forget();
+      }
+      return Optional.empty();
+    } finally {
+      reader.isOptimistic = false;
+    }
+  }
+
+  private Save saveOf(FactReader reader, List<Found> found, List<NewEvent> events) {
+    var save = new SaveOptions();
+    save.request.mergeFrom(options.save.request.build());
+    for (int index = 0; index < facts.size(); index++) {
+      save.observe(Observation.at(Latest.queryOf(facts.get(index)), found.get(index).position()));
+    }
+    reader.basis().ifPresent(save.request::setBasis);
+    return Save.of(boundary, events, save, reader.bond).stamped(context);
   }
 
   private Optional<Written> lookUp(Bond bond, ReadState view) {

@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.function.BiFunction;
 import java.util.function.Supplier;
+import tidemark.v1.Basis;
 import tidemark.v1.EarlierRead;
 import tidemark.v1.EventPage;
 import tidemark.v1.EventStoreGrpc;
@@ -20,6 +21,7 @@ import tidemark.v1.GetEventsStreamResponse;
 import tidemark.v1.GetLatestByCriteriaRequest;
 import tidemark.v1.GetLatestByCriteriaResponse;
 import tidemark.v1.Linearizable;
+import tidemark.v1.Optimistic;
 import tidemark.v1.ReadConsistency;
 import tidemark.v1.ReadEventsRequest;
 import tidemark.v1.ReadState;
@@ -45,6 +47,9 @@ final class FactReader {
 
   /** Set for a past state, which bypasses the cache; otherwise null. */
   Position asOf;
+
+  /** Skips the barrier, if the cluster can check the basis of an append (ADR 060). */
+  boolean isOptimistic;
 
   private final Calls calls;
   private final String boundary;
@@ -100,6 +105,26 @@ final class FactReader {
     return found.get();
   }
 
+  /** Gives nothing if the latest attempt has read linearizably. */
+  Optional<Basis> basis() {
+    if (!isOptimistic || !first.hasViewToken()) {
+      return Optional.empty();
+    }
+    var basis = Basis.newBuilder().setViewToken(first.getViewToken());
+    histories.stream()
+        .map(history -> history.first)
+        .filter(at -> !at.equals(Position.NOTHING))
+        .min(Comparator.naturalOrder())
+        .ifPresent(at -> basis.setFirstPosition(at.toMessage()));
+    long expiry = histories.stream().mapToLong(history -> history.expiresMs).min().orElseThrow();
+    return Optional.of(basis.setExpiresAtMs(expiry < Long.MAX_VALUE ? expiry : 0).build());
+  }
+
+  /** A read that failed halfway cannot be continued. */
+  void forget() {
+    histories.forEach(history -> history.origin = "");
+  }
+
   /** Gives nothing if the reads do not show one state. */
   private Optional<List<Found>> readOneState() {
     first = null;
@@ -137,13 +162,17 @@ final class FactReader {
   private Supplier<Read> begin(FactHistory history) {
     var query = Latest.queryOf(history.facts).toMessage();
     var request = GetEventsStreamRequest.newBuilder();
+    ReadConsistency consistency =
+        isOptimistic && first == null
+            ? ReadConsistency.newBuilder().setOptimistic(Optimistic.getDefaultInstance()).build()
+            : asFreshAs(first);
     if (history.facts instanceof Latest) {
       var latest =
           GetLatestByCriteriaRequest.newBuilder()
               .setBoundary(boundary)
               .addAllCriteria(query.getCriteriaList())
               .setText(query.getText())
-              .setConsistency(asFreshAs(first));
+              .setConsistency(consistency);
       if (asOf != null && (first == null || FactHistory.isWithin(asOf, first))) {
         latest.setUntilPosition(asOf.toMessage());
       } else if (first != null && first.hasHeadPosition()) {
@@ -157,7 +186,7 @@ final class FactReader {
             .setBoundary(boundary)
             .setQuery(query)
             .setCount(FEW_EVENTS)
-            .setConsistency(asFreshAs(first));
+            .setConsistency(consistency);
     var rest = restOf(history);
     if (rest.hasFromPosition()) {
       page.setFromPosition(rest.getFromPosition());
@@ -231,11 +260,12 @@ final class FactReader {
       if (continues && !(add(history, events, seen) && page.hasNextPosition())) {
         return seen;
       }
-      if (!continues || history.origin.isEmpty()) {
+      if (!(continues || isOptimistic) || history.origin.isEmpty()) {
         history.clear();
       }
     }
-    ReadState freshest = seen;
+    // A lagging node must neither replace a cached state nor fill a snapshot.
+    ReadState freshest = isOptimistic ? null : seen;
     return asOf == null
         ? history.shared(() -> readLong(history, freshest))
         : readLong(history, seen);

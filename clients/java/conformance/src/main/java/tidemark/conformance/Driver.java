@@ -260,6 +260,7 @@ public final class Driver {
             options -> {
               with(command, "attempts_max", JsonNode::asInt, options::attemptsMax);
               with(command, "events_max", JsonNode::asInt, options::eventsMax);
+              with(command, "optimistic", JsonNode::asBoolean, options::optimistic);
               with(command, "key", JsonNode::asText, options::key);
               with(command, "fingerprint", JsonNode::asText, options::fingerprint);
             });
