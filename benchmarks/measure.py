@@ -22,6 +22,8 @@ from tables.figures import Settings, progress
 
 ALL = ["peers", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
 OTHERS = ["builds", "counts", "schemas", "profile", "console", "clients", "rush", "projections", "models", "retention", "archive", "soak"]
+OTHERS += ["restarts", "zones", "neighbours"]
+SLOW_SYNCS = ["peers", "--slow-syncs", "--only", "conditions", "decisions"]
 RELEASE = TARGET / "dist/tidemark"
 SECONDS_MIN = 3
 
@@ -43,11 +45,12 @@ def parse(words: list[str]) -> list[argparse.Namespace]:
         module = importlib.import_module(f"tables.{name}")
         own = tables.add_parser(name, help=module.__doc__, description=module.__doc__)
         module.add_arguments(own)
-        own.set_defaults(measure=module.measure)
+        own.set_defaults(measure=module.measure, marker=None)
     given, rest = common.parse_known_args(words)
     options = parser.parse_args(rest, given)
     if options.table == "all":
-        return [parser.parse_args(["--write", name], argparse.Namespace(**vars(given))) for name in ALL]
+        commands = [*([name] for name in ALL), SLOW_SYNCS]
+        return [parser.parse_args(["--write", *own], argparse.Namespace(**vars(given), arguments=own[1:])) for own in commands]
     options.arguments = rest[1:]
     return [options]
 
@@ -76,11 +79,11 @@ def measure(options: argparse.Namespace) -> None:
         ):
             settings = Settings(binary, options.engine, Path(directory).resolve(), options.runs, options.seconds)
             options.measure(settings, options)
-            print(pages.date_line(build, options.engine, [options.table, *getattr(options, "arguments", [])]))
+            print(pages.date_line(build, options.engine, [options.table, *options.arguments]))
     finally:
         print(printed.getvalue(), flush=True)
     if options.write:
-        pages.write(options.table, printed.getvalue())
+        pages.write(options.marker or options.table, printed.getvalue())
     progress(f"{options.table} took {time.monotonic() - began:.0f} s")
 
 

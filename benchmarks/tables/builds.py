@@ -72,7 +72,7 @@ def prepare(settings: Settings, one: Build, case: Case, running: ExitStack) -> C
         cluster.start()
     if flags.pop("secure", None) is not None:
         cluster.secure()
-    return partial(cluster.run, *(f"--{name}={value}" for name, value in flags.items()))
+    return partial(cluster.run, *(f"--{name}={value}".removesuffix("=") for name, value in flags.items()))
 
 
 def measure(settings: Settings, options: argparse.Namespace) -> None:

@@ -1,7 +1,7 @@
 """Tidemark beside those other stores that are installed. PEERS=install installs them, in about ten minutes."""
 
 import argparse
-import os
+import json
 import subprocess
 import sys
 from dataclasses import replace
@@ -9,13 +9,19 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from ..cluster import Cluster
+from ..figures import Run, Runs, Settings, observe, print_table
 from . import other_stores
-from .cluster import Cluster
-from .figures import Run, Runs, Settings, observe, print_table
 from .other_stores import ETCD, NATS, TEPHRA, UMADB, Store
 
-WORKS = {"conditional": "conditional appends", "decide": "decisions", "read": "reads", "save": "plain appends"}
-PARTS = {"saves": ["conditional", "save"], "reads": ["read"], "decisions": ["decide"]}
+WORKS = {
+    "conditional": "conditional appends",
+    "decide": "default decisions",
+    "optimistic": "optimistic decisions",
+    "read": "reads",
+    "save": "plain appends",
+}
+PARTS = {"saves": ["conditional", "save"], "reads": ["read"], "decisions": ["decide", "optimistic"], "conditions": ["conditional"]}
 
 
 class Row(NamedTuple):
@@ -32,8 +38,8 @@ ROWS = [
     Row(1, [*WORKS]),
     Row(1, ["conditional", "decide", "read"], TEPHRA),
     Row(1, ["conditional", "decide", "read"], UMADB),
-    Row(1, ["conditional", "decide"], engine="sqlite"),
-    Row(3, ["conditional", "decide", "save"]),
+    Row(1, ["conditional", "decide", "optimistic"], engine="sqlite"),
+    Row(3, ["conditional", "decide", "optimistic", "save"]),
     Row(3, ["conditional", "decide"], ETCD),
     Row(3, ["decide", "save"], NATS),
 ]
@@ -41,25 +47,40 @@ ROWS = [
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--generator", type=Path, help="loads the other stores [default: builds competitors/]")
-    parser.add_argument("--only", choices=PARTS, help="some of the columns")
+    parser.add_argument("--only", nargs="+", choices=PARTS, default=[*PARTS], help="some of the columns")
+    stores = [row.name() for row in ROWS if row.store]
+    parser.add_argument("--beside", nargs="+", choices=stores, help="only these stores, and Tidemark with as many nodes")
+    text = "each sync of each store takes 1 ms longer, as on a cloud volume"
+    parser.add_argument("--slow-syncs", dest="marker", action="store_const", const="slow-syncs", help=text)
     parser.add_argument("--clients", type=int, nargs="+", default=[64])
     parser.add_argument("--batch", type=int, default=1, help="events in an append")
 
 
-def run(settings: Settings, row: Row, generator: Path, load: list[str]) -> Run:
+def with_slow_syncs(program: Path, directory: Path) -> Path:
+    launcher, source = directory / f"slow-{program.name}", Path(__file__).with_name("slow_syncs.c")
+    if not launcher.exists():
+        other_stores.output("cc", "-pthread", f"-DPROGRAM={json.dumps(str(program))}", "-o", launcher, source)
+    return launcher
+
+
+def run(settings: Settings, options: argparse.Namespace, row: Row, generator: Path, work: str, clients: int) -> Run:
     """On new servers, so that a faster store does not meet the next run with more events."""
+    load = settings.load("decide" if work == "optimistic" else work, clients, options.batch)
+    load += ["--optimistic"] if work == "optimistic" else []
+    program = Path(str(row.store.path())) if row.store else settings.tidemark
+    if options.marker:
+        program = with_slow_syncs(program, settings.directory)
     if row.store:
-        with row.store.running(settings.directory) as (address, pids):
+        with replace(row.store, program=str(program)).running(settings.directory) as (address, pids):
             command = [str(generator), row.store.name.lower(), address, *load]
-            return observe(subprocess.Popen(command, stdout=subprocess.PIPE), pids)
-    with Cluster(replace(settings, engine=row.engine or settings.engine), row.nodes) as cluster:
+            return observe(subprocess.Popen(command, stdout=subprocess.PIPE), list(pids.values()))
+    with Cluster(replace(settings, tidemark=program, engine=row.engine or settings.engine), row.nodes) as cluster:
         cluster.start()
         return observe(cluster.start_load(*load), cluster.pids())
 
 
 def measure(settings: Settings, options: argparse.Namespace) -> None:
-    if os.environ.get("PEERS") == "install":
-        other_stores.install()
+    other_stores.install_if_asked()
     generator = options.generator or other_stores.build_generator()
     missing = [row for row in ROWS if row.store and not (row.store.path() and generator.is_file())]
     if missing:
@@ -67,12 +88,15 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         if options.write:
             sys.exit(note)
         print(note + "\n")
-    works = set(PARTS.get(options.only, [*WORKS]))
+    works = {work for part in options.only for work in PARTS[part]}
     rows = [row for row in ROWS if row not in missing and row.engine != settings.engine and works & set(row.works)]
+    if options.beside:
+        sizes = {row.nodes for row in ROWS if row.name() in options.beside}
+        rows = [row for row in rows if row.nodes in sizes and row.name() in [ROWS[0].name(), *options.beside]]
     loads = dict.fromkeys([("conditional", 1), *((work, clients) for work in WORKS for clients in options.clients)])
     columns = [column for column in loads if column[0] in works]
     cells = {
-        (row.name(), row.nodes, column): partial(run, settings, row, generator, settings.load(*column, options.batch))
+        (row.name(), row.nodes, column): partial(run, settings, options, row, generator, *column)
         for column in columns
         for row in rows
         if column[0] in row.works
@@ -81,6 +105,8 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
 
     def shown(row: Row, column: tuple[str, int]) -> str:
         cell, own = (row.name(), row.nodes, column), (ROWS[0].name(), row.nodes, column)
+        if row.store and column[0] == "optimistic":
+            cell = row.name(), row.nodes, ("decide", column[1])
         return runs.shown(cell) + (f" ({runs.ratio(cell, own)})" if cell in cells and cell != own else "")
 
     head = [f"{WORKS[work]}, {clients:,} client{'s' * (clients > 1)}" for work, clients in columns]

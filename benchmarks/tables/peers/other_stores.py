@@ -29,7 +29,9 @@ def output(*command: str | Path) -> str:
     return subprocess.check_output(command, cwd=ROOT, env=os.environ | {"PATH": PATH}, text=True).strip()
 
 
-def install() -> None:
+def install_if_asked() -> None:
+    if os.environ.get("PEERS") != "install":
+        return
     output(ROOT / "scripts/system-packages.sh", "peers")
     if not (INSTALLED / "bin/pip").exists():
         output(sys.executable, "-m", "venv", INSTALLED)
@@ -52,6 +54,7 @@ def build_generator() -> Path:
 class Servers:
     arguments: list[Command]
     """Of each server."""
+    addresses: list[str]
     leader: Callable[[], str | None]
     """Its address, as soon as it takes requests."""
 
@@ -73,16 +76,16 @@ class Store:
         return found[0] if found else "of unknown version"
 
     @contextmanager
-    def running(self, parent: Path) -> Iterator[tuple[str, list[int]]]:
-        """The address of the leader, and the processes."""
+    def running(self, parent: Path, nats_options: str = "sync_interval: always") -> Iterator[tuple[str, dict[str, int]]]:
+        """The address of the leader, and the process of each address."""
         servers, quiet = self.servers(), subprocess.DEVNULL
         with tempfile.TemporaryDirectory(dir=parent) as directory:
-            Path(directory, "nats.conf").write_text("jetstream { sync_interval: always }\n")
+            Path(directory, "nats.conf").write_text(f"jetstream {{ {nats_options} }}\n")
             commands = [[str(self.path()), *arguments] for arguments in servers.arguments]
             processes = [subprocess.Popen(command, cwd=directory, stdout=quiet, stderr=quiet) for command in commands]
             try:
                 wait_until(f"{self.name} has a leader", lambda: servers.leader() is not None)
-                yield str(servers.leader()), [process.pid for process in processes]
+                yield str(servers.leader()), {at: one.pid for at, one in zip(servers.addresses, processes, strict=True)}
             finally:
                 for process in processes:
                     process.kill()
@@ -118,7 +121,7 @@ def etcd() -> Servers:
             (client for client in clients if "\netcd_server_is_leader 1" in get(f"http://{client}/metrics")), None
         )
 
-    return Servers(arguments, leader)
+    return Servers(arguments, clients, leader)
 
 
 def nats() -> Servers:
@@ -136,13 +139,13 @@ def nats() -> Servers:
         name = json.loads(get(f"http://{monitors[0]}/jsz") or "{}").get("meta_cluster", {}).get("leader")
         return clients[int(name)] if name else None
 
-    return Servers(arguments, leader)
+    return Servers(arguments, clients, leader)
 
 
 def single(arguments: Callable[[str], Command]) -> Callable[[], Servers]:
     def servers() -> Servers:
         [address] = free_addresses(1)
-        return Servers([arguments(address)], lambda: listening(address))
+        return Servers([arguments(address)], [address], lambda: listening(address))
 
     return servers
 
