@@ -298,7 +298,7 @@ func (x *SaveEventsRequest) GetBasis() *Basis {
 type Basis struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// From the `ReadState` of the first read.
-	ViewToken uint64 `protobuf:"fixed64,1,opt,name=view_token,json=viewToken,proto3" json:"view_token,omitempty"`
+	ViewToken uint64 `protobuf:"varint,1,opt,name=view_token,json=viewToken,proto3" json:"view_token,omitempty"`
 	// The smallest position among the events. Absent: there were none.
 	FirstPosition *Position `protobuf:"bytes,2,opt,name=first_position,json=firstPosition,proto3" json:"first_position,omitempty"`
 	// The earliest `expires_at` among them, in milliseconds since 1970. 0: none expires.
@@ -2485,7 +2485,7 @@ type ReadState struct {
 	// Changes with the cluster's identity, as after a restore.
 	ClusterDigest *uint64 `protobuf:"varint,10,opt,name=cluster_digest,json=clusterDigest,proto3,oneof" json:"cluster_digest,omitempty"`
 	// An opaque value for `Basis`. Absent below feature level 27.
-	ViewToken     *uint64 `protobuf:"fixed64,11,opt,name=view_token,json=viewToken,proto3,oneof" json:"view_token,omitempty"`
+	ViewToken     *uint64 `protobuf:"varint,11,opt,name=view_token,json=viewToken,proto3,oneof" json:"view_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3031,7 +3031,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\x05basis\x18\t \x01(\v2\x12.tidemark.v1.BasisR\x05basis\"\x88\x01\n" +
 	"\x05Basis\x12\x1d\n" +
 	"\n" +
-	"view_token\x18\x01 \x01(\x06R\tviewToken\x12<\n" +
+	"view_token\x18\x01 \x01(\x04R\tviewToken\x12<\n" +
 	"\x0efirst_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\rfirstPosition\x12\"\n" +
 	"\rexpires_at_ms\x18\x03 \x01(\x04R\vexpiresAtMs\">\n" +
 	"\bTracking\x12\x16\n" +
@@ -3232,7 +3232,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\x0ecluster_digest\x18\n" +
 	" \x01(\x04H\x03R\rclusterDigest\x88\x01\x01\x12\"\n" +
 	"\n" +
-	"view_token\x18\v \x01(\x06H\x04R\tviewToken\x88\x01\x01B\x14\n" +
+	"view_token\x18\v \x01(\x04H\x04R\tviewToken\x88\x01\x01B\x14\n" +
 	"\x12_leader_contact_msB\x0e\n" +
 	"\f_incarnationB\f\n" +
 	"\n" +

@@ -20,7 +20,7 @@ const MODULES: &[(&str, &[&str])] = &[
     ("write_path", &["convert", "scan_budget", "telemetry"]),
     ("schemas", &["config", "convert"]),
     ("leader_tasks", &["scan_budget", "write_path", "schemas"]),
-    ("lease_holder", &["write_path"]),
+    ("lease_holder", &["write_path", "leader_tasks"]),
     ("catalog", &["convert", "write_path", "leader_tasks", "lease_holder"]),
     ("scrub", &["write_path", "lease_holder", "catalog"]),
     ("reads", &["config", "convert", "scan_budget", "telemetry", "catalog"]),

@@ -95,7 +95,7 @@ fn a_window_without_its_newest_event_is_found() {
 #[test]
 fn a_forward_seek_that_skips_a_list_or_the_observed_event_is_found() {
     for name in ["first-list-only", "observed-unverified"] {
-        caught(name, "the forward seek differs from the search");
+        caught(name, "a shortcut differs from the search");
     }
 }
 

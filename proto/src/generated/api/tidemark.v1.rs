@@ -642,7 +642,7 @@ pub struct SaveEventsRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Basis {
     /// From the `ReadState` of the first read.
-    #[prost(fixed64, tag = "1")]
+    #[prost(uint64, tag = "1")]
     pub view_token: u64,
     /// The smallest position among the events. Absent: there were none.
     #[prost(message, optional, tag = "2")]
@@ -1113,7 +1113,7 @@ pub struct ReadState {
     #[prost(uint64, optional, tag = "10")]
     pub cluster_digest: ::core::option::Option<u64>,
     /// An opaque value for `Basis`. Absent below feature level 27.
-    #[prost(fixed64, optional, tag = "11")]
+    #[prost(uint64, optional, tag = "11")]
     pub view_token: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
