@@ -1,6 +1,8 @@
 //! Scenarios in which clients wait for a lost leader: one that is cut off from its followers, and one whose disk is
 //! full.
 
+pub mod failover;
+
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};

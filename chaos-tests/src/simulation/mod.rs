@@ -15,7 +15,6 @@ mod drain;
 mod duty;
 mod environment;
 mod executor;
-pub mod failover;
 pub mod histories;
 pub mod leases;
 mod leftovers;

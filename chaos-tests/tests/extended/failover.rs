@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemark_chaos_tests::simulation::failover::*;
+use tidemark_chaos_tests::simulation::lost_leader::failover::*;
 
 #[test]
 fn a_killed_leader_is_replaced_within_a_few_round_trips() {

@@ -10,7 +10,7 @@ use tidemark_raft::Handle;
 use tidemark_state_machine::{LeaseName, lease};
 use tokio::time::{Instant, sleep};
 
-use super::{
+use crate::simulation::{
     cluster::Cluster,
     lost_leader::{begin, begin_with, save},
     network::Quality,
