@@ -183,50 +183,58 @@ impl EventRelay {
         // When a promotion is undone, the predecessor began with events of this cluster.
         let with_own = !history.descends_from(predecessor)
             && (history.checkpoint > Position::START || self.api()?.archiver().row().timeline > 2);
-        let doubtful = self.shared_events(history, position, history.head, with_own).await?;
+        let doubtful =
+            self.shared_events(history, position, history.head, if with_own { i64::MAX } else { 0 }).await?;
         let (Some(last), incarnation) = (doubtful.last(), self.boundary.incarnation) else { return Ok(()) };
         // Of its own events, this cluster does not know which the other one has.
-        let all = if with_own {
-            String::new()
+        let (all, second) = if with_own {
+            (String::new(), ", a comma, and that of the handled one with the largest last number")
         } else {
-            format!("\"{incarnation}/{last}\" if the consumers have had all, ")
+            (format!("\"{incarnation}/{last}\" if the consumers have had all, "), "")
         };
         Err(Stop::Stuck(format!(
             "the stream {} has removed the messages that would show whether the cluster {predecessor} has published {} after \
              {position}. Restart all nodes with nats.resume_after = {all}\"{incarnation}/{position}\" if the consumers have had \
-             none, or else the Tidemark-Position of the last of these events that they have handled",
+             none, or else the Tidemark-Position of the last of these events that they have handled{second}",
             self.stream,
             counted(doubtful.len() as u64, "event")
         )))
     }
 
-    /// The events after `after` and up to `to` that another cluster has too.
+    /// The events after `after` and up to `to` that another cluster has too, if it has this one's up to the id `own_to`.
     pub(super) async fn shared_events(
         &self,
         history: &History,
         after: Position,
         to: Position,
-        with_own: bool,
+        own_to: i64,
     ) -> Result<BTreeSet<Position>, Stop> {
         let from = history.readable_from(after);
         let (mut events, mut shared) = (self.positions(from, v1::Direction::Ascending)?, BTreeSet::new());
         while let Some(position) = events.try_next().await?.filter(|position| *position <= to) {
-            shared.extend(
-                (position > after && (with_own || !history.has_assigned(position))).then_some(position),
-            );
+            let is_shared = position.prepare_position <= own_to || !history.has_assigned(position);
+            shared.extend((position > after && is_shared).then_some(position));
         }
         Ok(shared)
     }
 
     /// By `nats.resume_after`.
     pub(super) fn chosen_beginning(&self, history: &History) -> Option<Position> {
+        self.chosen(history).max()
+    }
+
+    /// The largest event id that `nats.resume_after` names. A scheduled event has an older id than events before its position.
+    pub(super) fn chosen_id(&self, history: &History) -> i64 {
+        self.chosen(history).map(|position| position.prepare_position).max().unwrap_or(0)
+    }
+
+    fn chosen(&self, history: &History) -> impl Iterator<Item = Position> {
         entries(self.shared.recovery.resume_after.as_deref())
             .filter_map(|entry| entry.parse::<Origin>().ok())
             .filter(|chosen| {
                 chosen.incarnation == self.boundary.incarnation && chosen.position <= history.head
             })
             .map(|chosen| chosen.position)
-            .max()
     }
 
     async fn first_event(&self) -> Result<Option<Position>, Stop> {

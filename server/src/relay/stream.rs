@@ -109,7 +109,7 @@ impl EventRelay {
         });
         if let Some(chosen) = chosen {
             let mut skipped =
-                self.shared_events(&history, position, chosen, history.has_assigned(chosen)).await?;
+                self.shared_events(&history, position, chosen, self.chosen_id(&history)).await?;
             later.append(&mut skipped);
         }
         if let Some(from) = predecessor {

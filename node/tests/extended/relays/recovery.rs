@@ -229,6 +229,32 @@ async fn the_streams_follow_a_take_over_of_the_archive_and_its_undoing() {
     .await;
 }
 
+/// The position of a scheduled event that both clusters have made the relay skip an earlier event that only one of them has.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_position_of_a_scheduled_event_skips_no_event_that_was_appended_after_it() {
+    each(async |world, mut old| {
+        old.run("archive start").await;
+        old.restart(|config| config.nats.url = None).await;
+        old.run("put orders s --in 8s && tidemark put orders b && tidemark backup --to backup && tidemark put orders u").await;
+        old.cluster.stop_node(0).await;
+        let mut new = world.restored(|_| {}).await;
+        new.run("archive start --take-over --yes").await;
+        wait_until("both are published", async || world.messages().await.len() == 3).await;
+        let position = |message: &StreamMessage| message.headers.get("Tidemark-Position").unwrap().to_string();
+        let handled = Vec::from_iter(world.messages().await[1..].iter().map(position)).join(",");
+        new.cluster.stop_node(0).await;
+        world.stream().await.purge().await.unwrap();
+        old.restart(|config| config.nats.url = Some(world.server.url())).await;
+        old.stops("superseded").await;
+        old.run("archive start --take-over --yes").await;
+        old.stops("the largest last number").await;
+        old.restart(|config| config.nats.resume_after = Some(handled)).await;
+        old.put("c").await;
+        world.has("uc").await;
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_take_over_among_copies_leaves_the_streams_of_production_alone() {
     each(async |world, live| {
