@@ -127,7 +127,8 @@ impl<RT: AsyncRuntime> FollowerReads for SharedReadIndex<RT> {
             let metrics = metrics.borrow_watched();
             let configs = metrics.membership_config.membership().get_joint_config();
             let has_same_vote = vote == Some(metrics.vote) || seeded!(AnyVoteConfirms);
-            has_same_vote && (is_quorum(configs, &BTreeSet::from([own_id, follower])) || seeded!(AskerIsQuorum))
+            has_same_vote
+                && (is_quorum(configs, &BTreeSet::from([own_id, follower])) || seeded!(AskerIsQuorum))
         };
         if is_confirmed() {
             let committed = self.leader.committed().await?;

@@ -140,6 +140,10 @@ pub(super) struct DeliveryTracker {
     /// Open events that were not delivered yet.
     new: usize,
     rows: usize,
+    /// Doubted events that have failed before.
+    doubted_retries: usize,
+    /// The floor is to move even if the last event id stays the same.
+    is_floor_wanted: bool,
     /// What was settled above the floor and not joined yet.
     settled: BTreeSet<Position>,
     /// What has stopped being open since [`Self::begin_fetch`].
@@ -165,6 +169,8 @@ impl DeliveryTracker {
             checks: BTreeSet::new(),
             new: 0,
             rows: 0,
+            doubted_retries: 0,
+            is_floor_wanted: false,
             settled: BTreeSet::new(),
             closed: BTreeSet::new(),
         }
@@ -489,6 +495,7 @@ impl DeliveryTracker {
     fn link(&mut self, position: Position, open: &Open) {
         self.new += usize::from(open.is_new());
         self.rows += usize::from(open.has_row);
+        self.doubted_retries += usize::from(open.is_doubted && !open.is_new());
         if let Some(at_ms) = open.check_at_ms.filter(|_| !open.is_busy()) {
             self.checks.insert((at_ms, position));
         }
@@ -517,6 +524,7 @@ impl DeliveryTracker {
     fn unlink(&mut self, position: Position, open: &Open) {
         self.new -= usize::from(open.is_new());
         self.rows -= usize::from(open.has_row);
+        self.doubted_retries -= usize::from(open.is_doubted && !open.is_new());
         if let Some(at_ms) = open.check_at_ms {
             self.checks.remove(&(at_ms, position));
         }

@@ -326,7 +326,10 @@ impl Dispatcher {
                 self.heard(id, &claims.said);
                 self.claim(id, claims);
             }
-            Message::Search => (self.catches_up, self.must_search) = (true, true),
+            Message::Search => {
+                (self.catches_up, self.must_search) = (true, true);
+                self.tracker.want_floor();
+            }
             Message::HandOver(reply) => self.handover = Some((reply, Instant::now() + SETTLES_WITHIN)),
             Message::Recall(id) => {
                 self.consumers

@@ -15,7 +15,7 @@ use futures::{
 };
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::{Handle, environment::Executor};
-use tidemark_state_machine::{Group, consumer_group::REASON_BYTES_MAX, seeded};
+use tidemark_state_machine::{Group, GroupLife, consumer_group::REASON_BYTES_MAX, seeded};
 use tidemark_storage::{EventId, Position};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -28,6 +28,7 @@ use super::{
     delivery_tags::DeliveryTags,
     dispatcher::{BARRIER_TIMEOUT, ClaimedDeliveries, Conduct, Consumer, ConsumerVerdict, Message},
     doubts::is_of_term,
+    fetch::living,
     stalls::Stalls,
     stats::GroupStats,
 };
@@ -100,8 +101,8 @@ pub(crate) struct Session {
     /// Why it ends once its last answers are sent.
     ending: Option<ApiError>,
     sent_at: Instant,
-    /// In an ordered group, the term in which an extension must be confirmed: a successor would not wait for a later one.
-    extends_in: Option<(Handle, u64)>,
+    /// In an ordered group, the term and the revision in which an extension must be confirmed: a successor would not wait for a later one.
+    extends_in: Option<(Handle, u64, GroupLife, EventId)>,
 }
 
 type Item = v1::consume_response::Item;
@@ -148,7 +149,9 @@ impl Groups {
             ended: running.ended,
             ending: None,
             sent_at: Instant::now(),
-            extends_in: (!running.holds_for.is_zero()).then(|| (self.shared.raft.clone(), running.term)),
+            extends_in: (!running.holds_for.is_zero()).then(|| {
+                (self.shared.raft.clone(), running.term, opening.group.life.clone(), opening.incarnation)
+            }),
         })
     }
 }
@@ -245,9 +248,11 @@ impl Session {
         let extends_in = self.extends_in.as_ref().filter(|_| extends).cloned();
         let answer = async move {
             let results: Vec<_> = answer.await.ok()?;
-            let Some((raft, term)) = extends_in else { return Some(results) };
+            let Some((raft, term, life, incarnation)) = extends_in else { return Some(results) };
             raft.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.ok()?;
-            is_of_term(&*raft.database(), term).ok()?.then_some(results)
+            let db = raft.database();
+            living(&*db, &life, incarnation).ok()??;
+            is_of_term(&*db, term).ok()?.then_some(results)
         };
         let claims = ClaimedDeliveries { deliveries: deliveries.collect(), said, reply };
         // Without an answer their outcome is unknown.

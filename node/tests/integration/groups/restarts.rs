@@ -38,6 +38,22 @@ async fn only_the_value_in_progress_waits_after_a_stop() {
     }
 }
 
+/// The next leader waited for the former timeout from the change on, but the consumer had been promised it from its extension on.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_extension_is_confirmed_after_the_timeout_was_lowered() {
+    let (cluster, client) = ordered(1, FEATURE_LEVEL_FAILOVER, 3_600_000).await;
+    // With a backlog and no credit, the group fetches nothing, and so does not notice the change.
+    let events = (0..200).map(|customer| EventToSave::new("Placed", format!(r#"{{"customer":{customer}}}"#)));
+    client.save(SaveRequest::new("orders").events(events)).await.expect("saved");
+    let mut consumer = of_any(&cluster, &[0], &open(1)).await;
+    let delivery = consumer.delivery().await.expect("delivered");
+    let (boundary, name) = ("orders".to_owned(), billing().name);
+    let change = v1::ChangeGroupRequest { boundary, name, ack_timeout_ms: 1_000, ..Default::default() };
+    client.change_group(change).await.expect("changed");
+    let extended = consumer.settle(&[delivery], settle_request::Verdict::Extend(v1::Extend {})).await;
+    assert_ne!(extended.ok(), Some(vec![SettleResult::Done]));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn beside_earlier_releases_new_values_wait_too() {
     let (mut cluster, client) = ordered(1, FEATURE_LEVEL_FAILOVER - 1, 500).await;

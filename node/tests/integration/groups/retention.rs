@@ -40,6 +40,26 @@ fn is_search(group: &v1::Group) -> bool {
     group.definition.as_ref().is_some_and(|definition| definition.name == "search")
 }
 
+/// The floor moved only for a new event id, which an event does not bring when it comes due.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_scheduled_event_that_no_group_needs_is_removed_without_a_later_append() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    let client = cluster.client(0).await;
+    let retention = Some(v1::Retention { until_settled: true, ..Default::default() });
+    create(&client, v1::BoundaryDefinition { retention, ..boundary("orders") }).await;
+    let query = Some(tidemark_client::event_type("Refunded").into());
+    create_group(&mut groups(&cluster, 0).await, v1::GroupDefinition { query, ..billing() }).await;
+    let reminder = EventToSave::new("Reminded", "{}").delay(Duration::from_secs(3));
+    let due = client.save(SaveRequest::new("orders").event(reminder)).await.expect("saved").log_position;
+    let cut = async || {
+        client.get_boundary("orders").await.expect("it is there").boundary.and_then(|found| found.removed_to)
+    };
+    wait_until("it is removed", async || {
+        cut().await.is_some_and(|cut| Some(cut.commit_position) >= due.map(|due| due.commit_position))
+    })
+    .await;
+}
+
 /// Only a consumer started the task that moves the floor, so settled events stayed after a restart.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn events_that_no_group_needs_are_removed_without_a_consumer() {

@@ -12,7 +12,8 @@ impl DeliveryTracker {
     pub(in crate::consumer_groups) fn advances(&self) -> Vec<Advance> {
         let mut advances = Vec::new();
         let end = self.end_behind(self.floor);
-        let is_worth_it = end.prepare_position != self.floor.prepare_position
+        let is_worth_it = self.is_floor_wanted
+            || end.prepare_position != self.floor.prepare_position
             || self.settled.first().is_some_and(|first| *first <= end);
         if end > self.floor && is_worth_it {
             advances.push(Advance { after: None, to: end });
@@ -33,6 +34,11 @@ impl DeliveryTracker {
         advances
     }
 
+    /// Retention waits for the floor. It may wait for a scheduled event, which has come due without a new event id.
+    pub(in crate::consumer_groups) fn want_floor(&mut self) {
+        self.is_floor_wanted = true;
+    }
+
     /// By how many event ids the floor lags, if nothing after it concerns the group.
     pub(in crate::consumer_groups) fn idle_lag(&self) -> Option<u64> {
         let lag = self.cursor.prepare_position.abs_diff(self.floor.prepare_position);
@@ -49,6 +55,7 @@ impl DeliveryTracker {
     /// The state has taken `advance` over, and has its floor there.
     pub(in crate::consumer_groups) fn advanced(&mut self, advance: Advance, floor: Position) {
         self.floor = self.floor.max(floor);
+        self.is_floor_wanted = false;
         let from = advance.after.unwrap_or(Position::START);
         self.settled.retain(|settled| *settled > floor && !(from < *settled && *settled <= advance.to));
     }

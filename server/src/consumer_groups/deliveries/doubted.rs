@@ -8,7 +8,7 @@ use super::{ConsumerId, DeliveryTracker};
 impl DeliveryTracker {
     pub(super) fn has_room(&self) -> bool {
         let stranded: usize = self.absent.iter().map(|consumer| self.held_by(*consumer)).sum();
-        self.open.len() - self.new - stranded < self.definition.max_in_flight as usize
+        self.open.len() - self.new - self.doubted_retries - stranded < self.definition.max_in_flight as usize
     }
 
     /// Leaves the events of `consumer` with it until they time out.

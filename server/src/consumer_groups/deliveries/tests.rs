@@ -56,6 +56,17 @@ fn an_event_is_with_one_consumer_until_it_fails() {
 }
 
 #[test]
+fn a_doubted_retry_takes_no_room() {
+    let mut tracker = tracker(GroupDefinition { max_in_flight: 1, ..usual() });
+    tracker.waits(&Retry { position: at(1), attempts: 1, not_before_ms: 50 }, Some([1; 16]));
+    tracker.found(at(2), Some([2; 16]));
+    for (is_doubted, deliverable) in [(true, vec![at(2)]), (false, vec![])] {
+        tracker.set_doubted(at(1), is_doubted);
+        assert_eq!(tracker.deliverable(10), deliverable);
+    }
+}
+
+#[test]
 fn a_late_acknowledgement_counts_until_somebody_else_has_the_event() {
     let mut tracker = found(usual(), 1);
     tracker.deliver(at(1), 1, 0);
