@@ -9,7 +9,7 @@ use serde_json::{json, value::RawValue};
 use tidemark_client::{Client, Error};
 use tidemark_proto::{
     ApiError,
-    text::groups,
+    text::{groups, health},
     v1::{
         CreateGroupRequest, DeleteGroupRequest, Group, GroupDefinition, ListParkedRequest, ParkedEvent,
         Position, PurgeParkedRequest, ReplayParkedRequest, ReplayParkedResponse, RewindGroupRequest,
@@ -198,7 +198,7 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
         }
         GroupCommand::Show(name) => {
             let group = client.get_group(&name.boundary, &name.name).await;
-            show(&group.map_err(|error| name.explain(error))?, output)
+            show(&name.boundary, &group.map_err(|error| name.explain(error))?, output)
         }
         GroupCommand::Change(args) => changes::change(client, *args, output).await,
         GroupCommand::Skip(args) => changes::skip(client, args, output).await,
@@ -212,7 +212,7 @@ pub async fn run(client: &Client, command: GroupCommand, output: Output) -> Resu
             };
             let group = client.rewind_group(request).await.map_err(|error| name.explain(error))?;
             warn_of_start_time(&group, target.since_ms());
-            show(&group, output)
+            show(&name.boundary, &group, output)
         }
         GroupCommand::Delete { name, loss } => {
             let request = DeleteGroupRequest {
@@ -383,7 +383,8 @@ fn list(boundary: Option<&str>, groups: &[Group], output: Output) -> Result<(), 
     table.print(&output)
 }
 
-fn show(group: &Group, output: Output) -> Result<(), CliError> {
+fn show(boundary: &str, group: &Group, output: Output) -> Result<(), CliError> {
+    let blocked = health::blocked_group(boundary, group);
     if output.form() == Form::Json {
         return output.json(&as_json(group));
     }
@@ -404,13 +405,18 @@ fn show(group: &Group, output: Output) -> Result<(), CliError> {
         format!("{}{}", up_to(group.backlog, group.backlog_is_exact), counted(group.backlog, "event")),
     );
     row("oldest waits for", waited(group));
-    row("in flight", format!("{} of {}", grouped(group.in_flight), grouped(definition.max_in_flight.into())));
+    row("in flight", grouped(group.in_flight));
     row("retrying", grouped(group.retrying));
+    row("limit of both", grouped(definition.max_in_flight.into()));
     row("parked", grouped(group.parked));
     row("delivered", grouped(group.delivered));
     row("redelivered", grouped(group.redelivered));
     table.print(&output)?;
     output.line("")?;
+    if let Some(problem) = blocked {
+        output.line_in(Tone::Warning, &problem.what)?;
+        output.line(format!("  {}", problem.next))?;
+    }
     if group.consumers.is_empty() {
         return output.line_in(Tone::Warning, "nobody is connected");
     }
@@ -482,6 +488,7 @@ fn as_json(group: &Group) -> serde_json::Value {
         "backlog_is_exact": group.backlog_is_exact,
         "in_flight": group.in_flight,
         "retrying": group.retrying,
+        "is_blocked_by_retries": health::blocked_group("", group).is_some(),
         "parked": group.parked,
         "oldest_unsettled_ms": group.oldest_unsettled_ms,
         "delivered": group.delivered,

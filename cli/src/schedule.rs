@@ -6,24 +6,27 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::v1::{
-    CancelScheduledRequest, Event, GetScheduledOutcomeResponse, ListScheduledRequest, ListScheduledResponse,
+    CancelScheduledRequest, Event, GetScheduledOutcomeResponse, ListScheduledRequest, Position,
     get_scheduled_outcome_response::Outcome,
 };
 
 use crate::{
     arguments::{
-        position::{ScheduledText, shown},
-        query::{expectation_text, observed_text},
+        position::{PositionText, ScheduledText, shown},
+        query::{self, QueryText, expectation_text, observed_text},
         time::{parse_duration, parse_moment, timestamp},
     },
     exit::CliError,
     output::{
         Form, Output, Table, counted, duration_ms,
-        event_lines::{date, ndjson},
+        event_lines::{date, scheduled_ndjson},
         note,
     },
     retention,
 };
+
+/// Events that one request lists or searches.
+const PAGE: u32 = 1_000;
 
 /// Manages scheduled events; `put --at TIME` and `put --in DELAY` create them
 ///
@@ -34,14 +37,7 @@ use crate::{
 #[derive(Subcommand, Debug)]
 pub enum ScheduleCommand {
     /// Lists scheduled events, the earliest first.
-    List {
-        /// The boundary.
-        #[arg(long, short)]
-        boundary: String,
-        /// Maximum number of events.
-        #[arg(long, default_value_t = 100, value_name = "EVENTS", value_parser = clap::value_parser!(u32).range(1..=10_000))]
-        limit: u32,
-    },
+    List(ListArgs),
     /// Cancels a scheduled event. Fails if the event has already happened.
     Cancel {
         /// The boundary.
@@ -60,6 +56,22 @@ pub enum ScheduleCommand {
     },
     /// Reschedules an event and prints its new position.
     Move(MoveArgs),
+}
+
+/// Which events to list.
+#[derive(Args, Debug)]
+pub struct ListArgs {
+    /// The boundary.
+    #[arg(long, short)]
+    boundary: String,
+    #[arg(long, short, value_name = "QUERY", help = query::HELP)]
+    query: Option<QueryText>,
+    /// The position to start at, inclusive [default: the next event to happen].
+    #[arg(long, value_name = "COMMIT/PREPARE")]
+    from: Option<PositionText>,
+    /// Maximum number of events.
+    #[arg(long, default_value_t = 100, value_name = "EVENTS", value_parser = clap::value_parser!(u64).range(1..))]
+    limit: u64,
 }
 
 /// What to move, and to when.
@@ -91,19 +103,7 @@ struct When {
 /// The server refuses it or cannot be reached.
 pub async fn run(client: &Client, command: ScheduleCommand, output: Output) -> Result<(), CliError> {
     match command {
-        ScheduleCommand::List { boundary, limit } => {
-            let found = next_events(client, &boundary, limit).await?;
-            list(&found, output)?;
-            if found.next_position.is_some() {
-                note(format!(
-                    "there are more: {} in all; --limit shows them",
-                    counted(found.scheduled, "event")
-                ));
-            } else if found.events.is_empty() {
-                note("nothing is scheduled");
-            }
-            Ok(())
-        }
+        ScheduleCommand::List(args) => list(client, args, output).await,
         ScheduleCommand::Cancel { boundary, event } => {
             let (position, handle) = match event {
                 ScheduledText::At(position) => (Some(position.into()), 0),
@@ -186,20 +186,58 @@ fn outcome(found: &GetScheduledOutcomeResponse, output: Output) -> Result<(), Cl
     }
 }
 
-/// The next `limit` events. A page holds fewer if they are large.
-async fn next_events(client: &Client, boundary: &str, limit: u32) -> Result<ListScheduledResponse, CliError> {
-    let mut request =
-        ListScheduledRequest { boundary: boundary.to_owned(), count: limit, ..Default::default() };
-    let mut events = Vec::new();
-    loop {
+async fn list(client: &Client, args: ListArgs, output: Output) -> Result<(), CliError> {
+    let mut request = ListScheduledRequest {
+        boundary: args.boundary,
+        from_position: args.from.map(Position::from),
+        query: args.query.map(|QueryText(query)| query),
+        ..Default::default()
+    };
+    let mut table = Table::new(["event", "happens", "in", "type", "event id", "only if"]).numeric([2]);
+    let (mut listed, mut last, mut count) = (0, None, PAGE);
+    let scheduled = loop {
+        let left = u32::try_from(args.limit - listed).unwrap_or(u32::MAX);
+        request.count = if request.query.is_some() { count } else { count.min(left) };
         let page = client.list_scheduled(request.clone()).await?;
-        events.extend(page.events);
-        request.count = limit.saturating_sub(u32::try_from(events.len()).unwrap_or(limit));
-        request.from_position = page.next_position;
-        if request.count == 0 || page.next_position.is_none() {
-            return Ok(ListScheduledResponse { events, ..page });
+        if request.query.is_some() && !page.is_filtered {
+            return Err(CliError::Refused(
+                "this node cannot search scheduled events: upgrade it, or leave --query out".to_owned(),
+            ));
         }
+        // Only the end of a page says where the next one begins, because a conditional event has no position.
+        if page.events.len() > left as usize {
+            count = (count / 2).max(1);
+            continue;
+        }
+        let now_ms = page.read_state.map_or(0, |state| state.clock_ms);
+        for event in &page.events {
+            match output.form() {
+                Form::Json => output.record(scheduled_ndjson(event))?,
+                Form::Human => table.row(row(event, now_ms)),
+            }
+        }
+        (listed, count) = (listed + page.events.len() as u64, PAGE);
+        // Otherwise steady appends could prolong the list for ever.
+        let order = |at: Position| (at.commit_position, at.prepare_position);
+        let last = *last.get_or_insert(page.last_position.map(order));
+        request.from_position =
+            page.next_position.filter(|next| last.is_none_or(|last| order(*next) <= last));
+        if listed == args.limit || request.from_position.is_none() {
+            break page.scheduled;
+        }
+    };
+    if output.form() == Form::Human && listed > 0 {
+        table.print(&output)?;
     }
+    let all = counted(scheduled, "event");
+    match (request.from_position.map(|next| shown(Some(&next))), request.query) {
+        (Some(next), None) => note(format!("there are more: {all} in all; go on with --from {next}")),
+        (Some(next), Some(_)) => note(format!("more may match: go on with --from {next}")),
+        (None, _) if listed > 0 => {}
+        (None, None) if args.from.is_none() => note("nothing is scheduled"),
+        (None, _) => note(format!("no scheduled event matches; there are {all} in all")),
+    }
+    Ok(())
 }
 
 /// What names an event in the other commands.
@@ -216,26 +254,15 @@ fn conditions(event: &Event) -> String {
     fire_if.map(expectation_text).collect::<Vec<_>>().join("; ")
 }
 
-fn list(found: &ListScheduledResponse, output: Output) -> Result<(), CliError> {
-    if output.form() == Form::Json {
-        return found.events.iter().try_for_each(|event| output.line(ndjson(event)));
-    }
-    if found.events.is_empty() {
-        return Ok(());
-    }
-    let now_ms = found.read_state.as_ref().map_or(0, |state| state.clock_ms);
-    let mut table = Table::new(["event", "happens", "in", "type", "event id", "only if"]).numeric([2]);
-    for event in &found.events {
-        table.row([
-            name(event),
-            date(event),
-            duration_ms(due_ms(event).saturating_sub(now_ms)),
-            event.event_type.clone(),
-            event.event_id.clone(),
-            conditions(event),
-        ]);
-    }
-    table.print(&output)
+fn row(event: &Event, now_ms: u64) -> [String; 6] {
+    [
+        name(event),
+        date(event),
+        duration_ms(due_ms(event).saturating_sub(now_ms)),
+        event.event_type.clone(),
+        event.event_id.clone(),
+        conditions(event),
+    ]
 }
 
 fn due_ms(event: &Event) -> u64 {

@@ -133,7 +133,7 @@ impl Delivery {
 
 pub(crate) fn nack(delay: Option<Duration>, reason: impl Into<String>) -> Verdict {
     let delay_ms = delay.map(|delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
-    Verdict::Nack(v1::Nack { delay_ms, reason: cut(reason.into()) })
+    Verdict::Nack(v1::Nack { delay_ms, reason: cut(reason.into()), ..Default::default() })
 }
 
 pub(crate) fn park(reason: impl Into<String>) -> Verdict {

@@ -126,6 +126,12 @@ impl NotDone {
         Self(park(reason))
     }
 
+    /// Any nack. It is public for `tidemark consume`.
+    #[doc(hidden)]
+    pub fn nack(nack: v1::Nack) -> Self {
+        Self(Verdict::Nack(nack))
+    }
+
     /// This worker cannot handle any event. It gives the event back without using up an attempt, and ends as it does by
     /// [`Worker::stop_when`].
     pub fn stop_worker() -> Self {

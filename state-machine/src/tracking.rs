@@ -25,6 +25,16 @@ pub(crate) fn position(
 }
 
 /// Stores how far the source is now.
-pub(crate) fn advance(state: &mut State<'_>, boundary: BoundaryHash, tracking: &Tracking) {
+pub(crate) fn advance(
+    state: &mut State<'_>,
+    boundary: BoundaryHash,
+    tracking: &Tracking,
+) -> Result<(), Fault> {
     state.overlay.put(tables::tracking_key(boundary, &tracking.source), encode_u64(tracking.position));
+    if let Some((alias, at)) = tracking.alias.as_deref()
+        && position(&state.overlay, boundary, alias)?.is_none()
+    {
+        state.overlay.put(tables::tracking_key(boundary, alias), encode_u64(*at));
+    }
+    Ok(())
 }

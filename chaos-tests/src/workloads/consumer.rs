@@ -213,7 +213,9 @@ impl<N: Nodes> Consumer<N> {
         self.note(Handled::Delivered(Delivered { stream, asked, event, attempt, sent, at }));
         let soon = self.random.random_range(Duration::ZERO..Duration::from_millis(100));
         let late = ACK_TIMEOUT + 4 * soon;
-        let nack = |delay_ms| Some(Verdict::Nack(v1::Nack { delay_ms, reason: "it failed".to_owned() }));
+        let nack = |delay_ms| {
+            Some(Verdict::Nack(v1::Nack { delay_ms, reason: "it failed".to_owned(), ..Default::default() }))
+        };
         let ack = Some(Verdict::Ack(v1::Ack {}));
         let (after, verdict) = match self.random.random_range(0..100) {
             _ if event_id.ends_with(FAILS) => (soon, nack(None)),

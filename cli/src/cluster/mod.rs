@@ -94,12 +94,21 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
         return Err(CliError::Client(tidemark_proto::ApiError::PermissionDenied { what }.into()));
     }
     let verdict = verdict(info);
-    let (mut problems, mut failures) = (Vec::new(), Vec::new());
+    let (mut problems, mut failures, mut blocked) = (Vec::new(), Vec::new(), Vec::new());
     if verdict.health != Health::Down {
-        let (of_retention, subscribers) = tokio::join!(
+        let (of_retention, subscribers, groups) = tokio::join!(
             tokio::time::timeout(LISTS_TIMEOUT, retention::problems(client)),
-            tokio::time::timeout(LISTS_TIMEOUT, client.list_subscriptions(""))
+            tokio::time::timeout(LISTS_TIMEOUT, client.list_subscriptions("")),
+            tokio::time::timeout(LISTS_TIMEOUT, client.list_groups(""))
         );
+        blocked = match groups {
+            Ok(Ok(groups)) => {
+                groups.iter().filter_map(|group| health::blocked_group(&group.boundary, group)).collect()
+            }
+            Ok(Err(_)) | Err(_) => {
+                vec![Problem::new(Severity::Warning, "groups were not checked", "Run `tidemark group list`.")]
+            }
+        };
         failures = match subscribers {
             Ok(Ok(found)) => found.subscriptions.iter().filter_map(health::subscriber_failure).collect(),
             Ok(Err(_)) | Err(_) => {
@@ -122,6 +131,7 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
             let mut json = status_json(info, &verdict);
             json["retention_problems"] = problems.into();
             json["subscriber_problems"] = failures.into_iter().map(|failure| failure.what).collect();
+            json["group_problems"] = blocked.into_iter().map(|problem| problem.what).collect();
             json["archive"] = archive::status::json(info);
             json["scrub"] = json!({"wanted": info.scrub_wanted, "finished": info.scrub_finished, "progress": progress(info)});
             output.json(&json)?;
@@ -133,7 +143,7 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
                 .iter()
                 .try_for_each(|line| output.line(format!("archive: {line}")))?;
             let found = verdict::problems(info);
-            for problem in found.iter().chain(&failures) {
+            for problem in found.iter().chain(&failures).chain(&blocked) {
                 let tone = if problem.severity == Severity::Outage { Tone::Bad } else { Tone::Warning };
                 output.line_in(tone, &problem.what)?;
                 output.line(format!("  {}", next_step(problem)))?;

@@ -101,7 +101,7 @@ pub(super) async fn change(client: &Client, args: ChangeArgs, output: Output) ->
         longest_backoff_ms: ms(settings.longest_backoff),
         max_in_flight: settings.max_in_flight.unwrap_or(0),
     };
-    show(&client.change_group(request).await.map_err(|error| name.explain(error))?, output)
+    show(&name.boundary, &client.change_group(request).await.map_err(|error| name.explain(error))?, output)
 }
 
 pub(super) async fn skip(client: &Client, args: SkipArgs, output: Output) -> Result<(), CliError> {

@@ -245,6 +245,11 @@ where
                 self.stop_taking();
                 self.give_back(key, delivery);
             }
+            // The handler has not tried the event, so it does not count against the limit.
+            Err(NotDone(verdict @ Verdict::Nack(v1::Nack { keeps_attempt: true, backs_off: false, .. }))) => {
+                self.left += 1;
+                self.send(key, VerdictKind::GivingBack, delivery, verdict)
+            }
             Err(NotDone(verdict @ Verdict::Park(_))) => {
                 self.send(key, VerdictKind::Parking, delivery, verdict)
             }

@@ -90,7 +90,8 @@ async fn each_settlement_gets_its_own_result_whatever_the_order_of_the_answers()
         }
         let verdicts: Vec<_> =
             requests.iter().map(|request| (numbers(request), request.verdict.clone().unwrap())).collect();
-        let (nack, park) = (|delay_ms| Nack { delay_ms, reason: "no".to_owned() }, "look".to_owned());
+        let (nack, park) =
+            (|delay_ms| Nack { delay_ms, reason: "no".to_owned(), ..Default::default() }, "look".to_owned());
         let expected = [
             (vec![1], Verdict::Ack(Ack {})),
             (vec![2], Verdict::Nack(nack(None))),

@@ -18,7 +18,7 @@ use crate::mock::{broken, client, client_of, node, two_nodes, wait_until};
 const ACK: Verdict = Verdict::Ack(Ack {});
 
 fn nack(delay_ms: Option<u64>, reason: &str) -> Verdict {
-    Verdict::Nack(Nack { delay_ms, reason: reason.to_owned() })
+    Verdict::Nack(Nack { delay_ms, reason: reason.to_owned(), ..Default::default() })
 }
 
 fn number(work: &Work) -> i64 {

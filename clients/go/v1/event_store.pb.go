@@ -195,7 +195,10 @@ type SaveEventsRequest struct {
 	// Stands for the caller's own request, at most 64 KiB. Its hash is kept with the idempotency key, for `GetWriteResult`.
 	Fingerprint string `protobuf:"bytes,8,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	// Needs `consistency` and feature level 27. A repeat under the same idempotency key may have another one.
-	Basis         *Basis `protobuf:"bytes,9,opt,name=basis,proto3" json:"basis,omitempty"`
+	Basis *Basis `protobuf:"bytes,9,opt,name=basis,proto3" json:"basis,omitempty"`
+	// A second source, which is stored with `tracking` unless the boundary already has it. It never fails the append, and a repeat
+	// under the same idempotency key may have another one. Ignored without `tracking`, and below feature level 28.
+	TrackingAlias *Tracking `protobuf:"bytes,10,opt,name=tracking_alias,json=trackingAlias,proto3" json:"tracking_alias,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -289,6 +292,13 @@ func (x *SaveEventsRequest) GetFingerprint() string {
 func (x *SaveEventsRequest) GetBasis() *Basis {
 	if x != nil {
 		return x.Basis
+	}
+	return nil
+}
+
+func (x *SaveEventsRequest) GetTrackingAlias() *Tracking {
+	if x != nil {
+		return x.TrackingAlias
 	}
 	return nil
 }
@@ -3016,7 +3026,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	" \x03(\v2\x18.tidemark.v1.ObservationR\x06fireIfB\n" +
 	"\n" +
 	"\bdeliveryB\t\n" +
-	"\a_ttl_ms\"\x87\x03\n" +
+	"\a_ttl_ms\"\xc5\x03\n" +
 	"\x11SaveEventsRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x120\n" +
 	"\x06events\x18\x02 \x03(\v2\x18.tidemark.v1.EventToSaveR\x06events\x12:\n" +
@@ -3028,7 +3038,9 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"tracestate\x18\a \x01(\tR\n" +
 	"tracestate\x12 \n" +
 	"\vfingerprint\x18\b \x01(\tR\vfingerprint\x12(\n" +
-	"\x05basis\x18\t \x01(\v2\x12.tidemark.v1.BasisR\x05basis\"\x88\x01\n" +
+	"\x05basis\x18\t \x01(\v2\x12.tidemark.v1.BasisR\x05basis\x12<\n" +
+	"\x0etracking_alias\x18\n" +
+	" \x01(\v2\x15.tidemark.v1.TrackingR\rtrackingAlias\"\x88\x01\n" +
 	"\x05Basis\x12\x1d\n" +
 	"\n" +
 	"view_token\x18\x01 \x01(\x04R\tviewToken\x12<\n" +
@@ -3355,107 +3367,108 @@ var file_tidemark_v1_event_store_proto_depIdxs = []int32{
 	38, // 3: tidemark.v1.SaveEventsRequest.consistency:type_name -> tidemark.v1.Observation
 	3,  // 4: tidemark.v1.SaveEventsRequest.tracking:type_name -> tidemark.v1.Tracking
 	2,  // 5: tidemark.v1.SaveEventsRequest.basis:type_name -> tidemark.v1.Basis
-	39, // 6: tidemark.v1.Basis.first_position:type_name -> tidemark.v1.Position
-	39, // 7: tidemark.v1.WriteResult.log_position:type_name -> tidemark.v1.Position
-	1,  // 8: tidemark.v1.SaveEventsStreamRequest.save:type_name -> tidemark.v1.SaveEventsRequest
-	4,  // 9: tidemark.v1.SaveEventsStreamResponse.written:type_name -> tidemark.v1.WriteResult
-	40, // 10: tidemark.v1.SaveEventsStreamResponse.error:type_name -> tidemark.v1.Error
-	39, // 11: tidemark.v1.Event.position:type_name -> tidemark.v1.Position
-	37, // 12: tidemark.v1.Event.attributes:type_name -> tidemark.v1.Attribute
-	41, // 13: tidemark.v1.Event.date_created:type_name -> google.protobuf.Timestamp
-	41, // 14: tidemark.v1.Event.date_appended:type_name -> google.protobuf.Timestamp
-	41, // 15: tidemark.v1.Event.expires_at:type_name -> google.protobuf.Timestamp
-	8,  // 16: tidemark.v1.Event.condition:type_name -> tidemark.v1.Condition
-	38, // 17: tidemark.v1.Condition.fire_if:type_name -> tidemark.v1.Observation
-	42, // 18: tidemark.v1.GetEventsRequest.query:type_name -> tidemark.v1.Query
-	39, // 19: tidemark.v1.GetEventsRequest.from_position:type_name -> tidemark.v1.Position
-	43, // 20: tidemark.v1.GetEventsRequest.direction:type_name -> tidemark.v1.Direction
-	44, // 21: tidemark.v1.GetEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	7,  // 22: tidemark.v1.GetEventsResponse.events:type_name -> tidemark.v1.Event
-	39, // 23: tidemark.v1.GetEventsResponse.next_position:type_name -> tidemark.v1.Position
-	39, // 24: tidemark.v1.GetEventsResponse.context_position:type_name -> tidemark.v1.Position
-	30, // 25: tidemark.v1.GetEventsResponse.read_state:type_name -> tidemark.v1.ReadState
-	42, // 26: tidemark.v1.ReadEventsRequest.query:type_name -> tidemark.v1.Query
-	39, // 27: tidemark.v1.ReadEventsRequest.from_position:type_name -> tidemark.v1.Position
-	43, // 28: tidemark.v1.ReadEventsRequest.direction:type_name -> tidemark.v1.Direction
-	44, // 29: tidemark.v1.ReadEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	7,  // 30: tidemark.v1.ReadEventsResponse.events:type_name -> tidemark.v1.Event
-	39, // 31: tidemark.v1.ReadEventsResponse.next_position:type_name -> tidemark.v1.Position
-	39, // 32: tidemark.v1.ReadEventsResponse.context_position:type_name -> tidemark.v1.Position
-	30, // 33: tidemark.v1.ReadEventsResponse.read_state:type_name -> tidemark.v1.ReadState
-	42, // 34: tidemark.v1.CountEventsRequest.query:type_name -> tidemark.v1.Query
-	39, // 35: tidemark.v1.CountEventsRequest.from_position:type_name -> tidemark.v1.Position
-	39, // 36: tidemark.v1.CountEventsRequest.until_position:type_name -> tidemark.v1.Position
-	44, // 37: tidemark.v1.CountEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	39, // 38: tidemark.v1.CountEventsResponse.next_position:type_name -> tidemark.v1.Position
-	39, // 39: tidemark.v1.CountEventsResponse.head_position:type_name -> tidemark.v1.Position
-	30, // 40: tidemark.v1.CountEventsResponse.read_state:type_name -> tidemark.v1.ReadState
-	45, // 41: tidemark.v1.GetLatestByCriteriaRequest.criteria:type_name -> tidemark.v1.Criterion
-	44, // 42: tidemark.v1.GetLatestByCriteriaRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	39, // 43: tidemark.v1.GetLatestByCriteriaRequest.until_position:type_name -> tidemark.v1.Position
-	17, // 44: tidemark.v1.GetLatestByCriteriaResponse.results:type_name -> tidemark.v1.LatestEvent
-	39, // 45: tidemark.v1.GetLatestByCriteriaResponse.context_position:type_name -> tidemark.v1.Position
-	30, // 46: tidemark.v1.GetLatestByCriteriaResponse.read_state:type_name -> tidemark.v1.ReadState
-	7,  // 47: tidemark.v1.LatestEvent.event:type_name -> tidemark.v1.Event
-	44, // 48: tidemark.v1.GetWriteContextRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	38, // 49: tidemark.v1.GetWriteContextResponse.observations:type_name -> tidemark.v1.Observation
-	30, // 50: tidemark.v1.GetWriteContextResponse.read_state:type_name -> tidemark.v1.ReadState
-	44, // 51: tidemark.v1.GetWriteResultRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	4,  // 52: tidemark.v1.GetWriteResultResponse.written:type_name -> tidemark.v1.WriteResult
-	30, // 53: tidemark.v1.GetWriteResultResponse.read_state:type_name -> tidemark.v1.ReadState
-	39, // 54: tidemark.v1.GetDependentsRequest.position:type_name -> tidemark.v1.Position
-	39, // 55: tidemark.v1.GetDependentsRequest.from_position:type_name -> tidemark.v1.Position
-	44, // 56: tidemark.v1.GetDependentsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	24, // 57: tidemark.v1.GetDependentsResponse.dependents:type_name -> tidemark.v1.Dependent
-	39, // 58: tidemark.v1.GetDependentsResponse.next_position:type_name -> tidemark.v1.Position
-	30, // 59: tidemark.v1.GetDependentsResponse.read_state:type_name -> tidemark.v1.ReadState
-	39, // 60: tidemark.v1.Dependent.position:type_name -> tidemark.v1.Position
-	7,  // 61: tidemark.v1.Dependent.event:type_name -> tidemark.v1.Event
-	44, // 62: tidemark.v1.GetTrackingRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	3,  // 63: tidemark.v1.GetTrackingResponse.tracking:type_name -> tidemark.v1.Tracking
-	30, // 64: tidemark.v1.GetTrackingResponse.read_state:type_name -> tidemark.v1.ReadState
-	42, // 65: tidemark.v1.ExplainQueryRequest.query:type_name -> tidemark.v1.Query
-	44, // 66: tidemark.v1.ExplainQueryRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	29, // 67: tidemark.v1.ExplainQueryResponse.plans:type_name -> tidemark.v1.CriterionPlan
-	39, // 68: tidemark.v1.ExplainQueryResponse.latest_position:type_name -> tidemark.v1.Position
-	30, // 69: tidemark.v1.ExplainQueryResponse.read_state:type_name -> tidemark.v1.ReadState
-	45, // 70: tidemark.v1.CriterionPlan.criterion:type_name -> tidemark.v1.Criterion
-	46, // 71: tidemark.v1.CriterionPlan.filters:type_name -> tidemark.v1.Tag
-	39, // 72: tidemark.v1.ReadState.head_position:type_name -> tidemark.v1.Position
-	39, // 73: tidemark.v1.ReadState.removed_to:type_name -> tidemark.v1.Position
-	36, // 74: tidemark.v1.GetServerInfoResponse.limits:type_name -> tidemark.v1.Limits
-	35, // 75: tidemark.v1.GetServerInfoResponse.ancestors:type_name -> tidemark.v1.Ancestor
-	1,  // 76: tidemark.v1.EventStore.SaveEvents:input_type -> tidemark.v1.SaveEventsRequest
-	5,  // 77: tidemark.v1.EventStore.SaveEventsStream:input_type -> tidemark.v1.SaveEventsStreamRequest
-	9,  // 78: tidemark.v1.EventStore.GetEvents:input_type -> tidemark.v1.GetEventsRequest
-	11, // 79: tidemark.v1.EventStore.ReadEvents:input_type -> tidemark.v1.ReadEventsRequest
-	13, // 80: tidemark.v1.EventStore.CountEvents:input_type -> tidemark.v1.CountEventsRequest
-	15, // 81: tidemark.v1.EventStore.GetLatestByCriteria:input_type -> tidemark.v1.GetLatestByCriteriaRequest
-	18, // 82: tidemark.v1.EventStore.GetWriteContext:input_type -> tidemark.v1.GetWriteContextRequest
-	20, // 83: tidemark.v1.EventStore.GetWriteResult:input_type -> tidemark.v1.GetWriteResultRequest
-	22, // 84: tidemark.v1.EventStore.GetDependents:input_type -> tidemark.v1.GetDependentsRequest
-	25, // 85: tidemark.v1.EventStore.GetTracking:input_type -> tidemark.v1.GetTrackingRequest
-	27, // 86: tidemark.v1.EventStore.ExplainQuery:input_type -> tidemark.v1.ExplainQueryRequest
-	31, // 87: tidemark.v1.EventStore.Ping:input_type -> tidemark.v1.PingRequest
-	33, // 88: tidemark.v1.EventStore.GetServerInfo:input_type -> tidemark.v1.GetServerInfoRequest
-	4,  // 89: tidemark.v1.EventStore.SaveEvents:output_type -> tidemark.v1.WriteResult
-	6,  // 90: tidemark.v1.EventStore.SaveEventsStream:output_type -> tidemark.v1.SaveEventsStreamResponse
-	10, // 91: tidemark.v1.EventStore.GetEvents:output_type -> tidemark.v1.GetEventsResponse
-	12, // 92: tidemark.v1.EventStore.ReadEvents:output_type -> tidemark.v1.ReadEventsResponse
-	14, // 93: tidemark.v1.EventStore.CountEvents:output_type -> tidemark.v1.CountEventsResponse
-	16, // 94: tidemark.v1.EventStore.GetLatestByCriteria:output_type -> tidemark.v1.GetLatestByCriteriaResponse
-	19, // 95: tidemark.v1.EventStore.GetWriteContext:output_type -> tidemark.v1.GetWriteContextResponse
-	21, // 96: tidemark.v1.EventStore.GetWriteResult:output_type -> tidemark.v1.GetWriteResultResponse
-	23, // 97: tidemark.v1.EventStore.GetDependents:output_type -> tidemark.v1.GetDependentsResponse
-	26, // 98: tidemark.v1.EventStore.GetTracking:output_type -> tidemark.v1.GetTrackingResponse
-	28, // 99: tidemark.v1.EventStore.ExplainQuery:output_type -> tidemark.v1.ExplainQueryResponse
-	32, // 100: tidemark.v1.EventStore.Ping:output_type -> tidemark.v1.PingResponse
-	34, // 101: tidemark.v1.EventStore.GetServerInfo:output_type -> tidemark.v1.GetServerInfoResponse
-	89, // [89:102] is the sub-list for method output_type
-	76, // [76:89] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	3,  // 6: tidemark.v1.SaveEventsRequest.tracking_alias:type_name -> tidemark.v1.Tracking
+	39, // 7: tidemark.v1.Basis.first_position:type_name -> tidemark.v1.Position
+	39, // 8: tidemark.v1.WriteResult.log_position:type_name -> tidemark.v1.Position
+	1,  // 9: tidemark.v1.SaveEventsStreamRequest.save:type_name -> tidemark.v1.SaveEventsRequest
+	4,  // 10: tidemark.v1.SaveEventsStreamResponse.written:type_name -> tidemark.v1.WriteResult
+	40, // 11: tidemark.v1.SaveEventsStreamResponse.error:type_name -> tidemark.v1.Error
+	39, // 12: tidemark.v1.Event.position:type_name -> tidemark.v1.Position
+	37, // 13: tidemark.v1.Event.attributes:type_name -> tidemark.v1.Attribute
+	41, // 14: tidemark.v1.Event.date_created:type_name -> google.protobuf.Timestamp
+	41, // 15: tidemark.v1.Event.date_appended:type_name -> google.protobuf.Timestamp
+	41, // 16: tidemark.v1.Event.expires_at:type_name -> google.protobuf.Timestamp
+	8,  // 17: tidemark.v1.Event.condition:type_name -> tidemark.v1.Condition
+	38, // 18: tidemark.v1.Condition.fire_if:type_name -> tidemark.v1.Observation
+	42, // 19: tidemark.v1.GetEventsRequest.query:type_name -> tidemark.v1.Query
+	39, // 20: tidemark.v1.GetEventsRequest.from_position:type_name -> tidemark.v1.Position
+	43, // 21: tidemark.v1.GetEventsRequest.direction:type_name -> tidemark.v1.Direction
+	44, // 22: tidemark.v1.GetEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	7,  // 23: tidemark.v1.GetEventsResponse.events:type_name -> tidemark.v1.Event
+	39, // 24: tidemark.v1.GetEventsResponse.next_position:type_name -> tidemark.v1.Position
+	39, // 25: tidemark.v1.GetEventsResponse.context_position:type_name -> tidemark.v1.Position
+	30, // 26: tidemark.v1.GetEventsResponse.read_state:type_name -> tidemark.v1.ReadState
+	42, // 27: tidemark.v1.ReadEventsRequest.query:type_name -> tidemark.v1.Query
+	39, // 28: tidemark.v1.ReadEventsRequest.from_position:type_name -> tidemark.v1.Position
+	43, // 29: tidemark.v1.ReadEventsRequest.direction:type_name -> tidemark.v1.Direction
+	44, // 30: tidemark.v1.ReadEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	7,  // 31: tidemark.v1.ReadEventsResponse.events:type_name -> tidemark.v1.Event
+	39, // 32: tidemark.v1.ReadEventsResponse.next_position:type_name -> tidemark.v1.Position
+	39, // 33: tidemark.v1.ReadEventsResponse.context_position:type_name -> tidemark.v1.Position
+	30, // 34: tidemark.v1.ReadEventsResponse.read_state:type_name -> tidemark.v1.ReadState
+	42, // 35: tidemark.v1.CountEventsRequest.query:type_name -> tidemark.v1.Query
+	39, // 36: tidemark.v1.CountEventsRequest.from_position:type_name -> tidemark.v1.Position
+	39, // 37: tidemark.v1.CountEventsRequest.until_position:type_name -> tidemark.v1.Position
+	44, // 38: tidemark.v1.CountEventsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	39, // 39: tidemark.v1.CountEventsResponse.next_position:type_name -> tidemark.v1.Position
+	39, // 40: tidemark.v1.CountEventsResponse.head_position:type_name -> tidemark.v1.Position
+	30, // 41: tidemark.v1.CountEventsResponse.read_state:type_name -> tidemark.v1.ReadState
+	45, // 42: tidemark.v1.GetLatestByCriteriaRequest.criteria:type_name -> tidemark.v1.Criterion
+	44, // 43: tidemark.v1.GetLatestByCriteriaRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	39, // 44: tidemark.v1.GetLatestByCriteriaRequest.until_position:type_name -> tidemark.v1.Position
+	17, // 45: tidemark.v1.GetLatestByCriteriaResponse.results:type_name -> tidemark.v1.LatestEvent
+	39, // 46: tidemark.v1.GetLatestByCriteriaResponse.context_position:type_name -> tidemark.v1.Position
+	30, // 47: tidemark.v1.GetLatestByCriteriaResponse.read_state:type_name -> tidemark.v1.ReadState
+	7,  // 48: tidemark.v1.LatestEvent.event:type_name -> tidemark.v1.Event
+	44, // 49: tidemark.v1.GetWriteContextRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	38, // 50: tidemark.v1.GetWriteContextResponse.observations:type_name -> tidemark.v1.Observation
+	30, // 51: tidemark.v1.GetWriteContextResponse.read_state:type_name -> tidemark.v1.ReadState
+	44, // 52: tidemark.v1.GetWriteResultRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	4,  // 53: tidemark.v1.GetWriteResultResponse.written:type_name -> tidemark.v1.WriteResult
+	30, // 54: tidemark.v1.GetWriteResultResponse.read_state:type_name -> tidemark.v1.ReadState
+	39, // 55: tidemark.v1.GetDependentsRequest.position:type_name -> tidemark.v1.Position
+	39, // 56: tidemark.v1.GetDependentsRequest.from_position:type_name -> tidemark.v1.Position
+	44, // 57: tidemark.v1.GetDependentsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	24, // 58: tidemark.v1.GetDependentsResponse.dependents:type_name -> tidemark.v1.Dependent
+	39, // 59: tidemark.v1.GetDependentsResponse.next_position:type_name -> tidemark.v1.Position
+	30, // 60: tidemark.v1.GetDependentsResponse.read_state:type_name -> tidemark.v1.ReadState
+	39, // 61: tidemark.v1.Dependent.position:type_name -> tidemark.v1.Position
+	7,  // 62: tidemark.v1.Dependent.event:type_name -> tidemark.v1.Event
+	44, // 63: tidemark.v1.GetTrackingRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	3,  // 64: tidemark.v1.GetTrackingResponse.tracking:type_name -> tidemark.v1.Tracking
+	30, // 65: tidemark.v1.GetTrackingResponse.read_state:type_name -> tidemark.v1.ReadState
+	42, // 66: tidemark.v1.ExplainQueryRequest.query:type_name -> tidemark.v1.Query
+	44, // 67: tidemark.v1.ExplainQueryRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	29, // 68: tidemark.v1.ExplainQueryResponse.plans:type_name -> tidemark.v1.CriterionPlan
+	39, // 69: tidemark.v1.ExplainQueryResponse.latest_position:type_name -> tidemark.v1.Position
+	30, // 70: tidemark.v1.ExplainQueryResponse.read_state:type_name -> tidemark.v1.ReadState
+	45, // 71: tidemark.v1.CriterionPlan.criterion:type_name -> tidemark.v1.Criterion
+	46, // 72: tidemark.v1.CriterionPlan.filters:type_name -> tidemark.v1.Tag
+	39, // 73: tidemark.v1.ReadState.head_position:type_name -> tidemark.v1.Position
+	39, // 74: tidemark.v1.ReadState.removed_to:type_name -> tidemark.v1.Position
+	36, // 75: tidemark.v1.GetServerInfoResponse.limits:type_name -> tidemark.v1.Limits
+	35, // 76: tidemark.v1.GetServerInfoResponse.ancestors:type_name -> tidemark.v1.Ancestor
+	1,  // 77: tidemark.v1.EventStore.SaveEvents:input_type -> tidemark.v1.SaveEventsRequest
+	5,  // 78: tidemark.v1.EventStore.SaveEventsStream:input_type -> tidemark.v1.SaveEventsStreamRequest
+	9,  // 79: tidemark.v1.EventStore.GetEvents:input_type -> tidemark.v1.GetEventsRequest
+	11, // 80: tidemark.v1.EventStore.ReadEvents:input_type -> tidemark.v1.ReadEventsRequest
+	13, // 81: tidemark.v1.EventStore.CountEvents:input_type -> tidemark.v1.CountEventsRequest
+	15, // 82: tidemark.v1.EventStore.GetLatestByCriteria:input_type -> tidemark.v1.GetLatestByCriteriaRequest
+	18, // 83: tidemark.v1.EventStore.GetWriteContext:input_type -> tidemark.v1.GetWriteContextRequest
+	20, // 84: tidemark.v1.EventStore.GetWriteResult:input_type -> tidemark.v1.GetWriteResultRequest
+	22, // 85: tidemark.v1.EventStore.GetDependents:input_type -> tidemark.v1.GetDependentsRequest
+	25, // 86: tidemark.v1.EventStore.GetTracking:input_type -> tidemark.v1.GetTrackingRequest
+	27, // 87: tidemark.v1.EventStore.ExplainQuery:input_type -> tidemark.v1.ExplainQueryRequest
+	31, // 88: tidemark.v1.EventStore.Ping:input_type -> tidemark.v1.PingRequest
+	33, // 89: tidemark.v1.EventStore.GetServerInfo:input_type -> tidemark.v1.GetServerInfoRequest
+	4,  // 90: tidemark.v1.EventStore.SaveEvents:output_type -> tidemark.v1.WriteResult
+	6,  // 91: tidemark.v1.EventStore.SaveEventsStream:output_type -> tidemark.v1.SaveEventsStreamResponse
+	10, // 92: tidemark.v1.EventStore.GetEvents:output_type -> tidemark.v1.GetEventsResponse
+	12, // 93: tidemark.v1.EventStore.ReadEvents:output_type -> tidemark.v1.ReadEventsResponse
+	14, // 94: tidemark.v1.EventStore.CountEvents:output_type -> tidemark.v1.CountEventsResponse
+	16, // 95: tidemark.v1.EventStore.GetLatestByCriteria:output_type -> tidemark.v1.GetLatestByCriteriaResponse
+	19, // 96: tidemark.v1.EventStore.GetWriteContext:output_type -> tidemark.v1.GetWriteContextResponse
+	21, // 97: tidemark.v1.EventStore.GetWriteResult:output_type -> tidemark.v1.GetWriteResultResponse
+	23, // 98: tidemark.v1.EventStore.GetDependents:output_type -> tidemark.v1.GetDependentsResponse
+	26, // 99: tidemark.v1.EventStore.GetTracking:output_type -> tidemark.v1.GetTrackingResponse
+	28, // 100: tidemark.v1.EventStore.ExplainQuery:output_type -> tidemark.v1.ExplainQueryResponse
+	32, // 101: tidemark.v1.EventStore.Ping:output_type -> tidemark.v1.PingResponse
+	34, // 102: tidemark.v1.EventStore.GetServerInfo:output_type -> tidemark.v1.GetServerInfoResponse
+	90, // [90:103] is the sub-list for method output_type
+	77, // [77:90] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_event_store_proto_init() }

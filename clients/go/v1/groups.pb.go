@@ -2393,7 +2393,12 @@ type Nack struct {
 	// The delay before the next delivery. Absent: the group's backoff. 0: at once.
 	DelayMs *uint64 `protobuf:"varint,1,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
 	// If the event is parked, the first 512 bytes are stored.
-	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The delay is at least the group's backoff, and gets up to a quarter of jitter. A node of an earlier release ignores this.
+	BacksOff bool `protobuf:"varint,3,opt,name=backs_off,json=backsOff,proto3" json:"backs_off,omitempty"`
+	// The failure is not the event's: it is delivered again as the same attempt, and its backoff still doubles. A new leader forgets
+	// the delay. A node of an earlier release counts the attempt.
+	KeepsAttempt  bool `protobuf:"varint,4,opt,name=keeps_attempt,json=keepsAttempt,proto3" json:"keeps_attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2440,6 +2445,20 @@ func (x *Nack) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Nack) GetBacksOff() bool {
+	if x != nil {
+		return x.BacksOff
+	}
+	return false
+}
+
+func (x *Nack) GetKeepsAttempt() bool {
+	if x != nil {
+		return x.KeepsAttempt
+	}
+	return false
 }
 
 type Extend struct {
@@ -3110,10 +3129,12 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\vDeliveryTag\x12!\n" +
 	"\fdelivery_tag\x18\x01 \x01(\fR\vdeliveryTag\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\"\x05\n" +
-	"\x03Ack\"K\n" +
+	"\x03Ack\"\x8d\x01\n" +
 	"\x04Nack\x12\x1e\n" +
 	"\bdelay_ms\x18\x01 \x01(\x04H\x00R\adelayMs\x88\x01\x01\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reasonB\v\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1b\n" +
+	"\tbacks_off\x18\x03 \x01(\bR\bbacksOff\x12#\n" +
+	"\rkeeps_attempt\x18\x04 \x01(\bR\fkeepsAttemptB\v\n" +
 	"\t_delay_ms\"\b\n" +
 	"\x06Extend\"\t\n" +
 	"\aRelease\"\x1e\n" +

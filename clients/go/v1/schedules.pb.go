@@ -28,8 +28,10 @@ type ListScheduledRequest struct {
 	// Inclusive. Absent: the next event that will happen.
 	FromPosition *Position `protobuf:"bytes,2,opt,name=from_position,json=fromPosition,proto3" json:"from_position,omitempty"`
 	// 1 to 10000.
-	Count         uint32           `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	Consistency   *ReadConsistency `protobuf:"bytes,4,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	Count       uint32           `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Consistency *ReadConsistency `protobuf:"bytes,4,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	// Absent: every event. With a query, a page searches `count` events, so it may be empty although others follow.
+	Query         *Query `protobuf:"bytes,5,opt,name=query,proto3" json:"query,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -92,6 +94,13 @@ func (x *ListScheduledRequest) GetConsistency() *ReadConsistency {
 	return nil
 }
 
+func (x *ListScheduledRequest) GetQuery() *Query {
+	if x != nil {
+		return x.Query
+	}
+	return nil
+}
+
 type ListScheduledResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Each event has the position at which it will happen. Events with a `condition` have no position.
@@ -102,7 +111,9 @@ type ListScheduledResponse struct {
 	Scheduled uint64     `protobuf:"varint,3,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	ReadState *ReadState `protobuf:"bytes,4,opt,name=read_state,json=readState,proto3" json:"read_state,omitempty"`
 	// Where the last scheduled event stands. A listing has all that were there at its first page once `next_position` is after this.
-	LastPosition  *Position `protobuf:"bytes,5,opt,name=last_position,json=lastPosition,proto3" json:"last_position,omitempty"`
+	LastPosition *Position `protobuf:"bytes,5,opt,name=last_position,json=lastPosition,proto3" json:"last_position,omitempty"`
+	// The request has a query, and the node has applied it. A node of an earlier release ignores queries.
+	IsFiltered    bool `protobuf:"varint,6,opt,name=is_filtered,json=isFiltered,proto3" json:"is_filtered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -170,6 +181,13 @@ func (x *ListScheduledResponse) GetLastPosition() *Position {
 		return x.LastPosition
 	}
 	return nil
+}
+
+func (x *ListScheduledResponse) GetIsFiltered() bool {
+	if x != nil {
+		return x.IsFiltered
+	}
+	return false
 }
 
 // Names the event by its position or by its handle.
@@ -620,19 +638,22 @@ var File_tidemark_v1_schedules_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_schedules_proto_rawDesc = "" +
 	"\n" +
-	"\x1btidemark/v1/schedules.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xc4\x01\n" +
+	"\x1btidemark/v1/schedules.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xee\x01\n" +
 	"\x14ListScheduledRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12:\n" +
 	"\rfrom_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\ffromPosition\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12>\n" +
-	"\vconsistency\x18\x04 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\"\x90\x02\n" +
+	"\vconsistency\x18\x04 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\x12(\n" +
+	"\x05query\x18\x05 \x01(\v2\x12.tidemark.v1.QueryR\x05query\"\xb1\x02\n" +
 	"\x15ListScheduledResponse\x12*\n" +
 	"\x06events\x18\x01 \x03(\v2\x12.tidemark.v1.EventR\x06events\x12:\n" +
 	"\rnext_position\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\fnextPosition\x12\x1c\n" +
 	"\tscheduled\x18\x03 \x01(\x04R\tscheduled\x125\n" +
 	"\n" +
 	"read_state\x18\x04 \x01(\v2\x16.tidemark.v1.ReadStateR\treadState\x12:\n" +
-	"\rlast_position\x18\x05 \x01(\v2\x15.tidemark.v1.PositionR\flastPosition\"\x7f\n" +
+	"\rlast_position\x18\x05 \x01(\v2\x15.tidemark.v1.PositionR\flastPosition\x12\x1f\n" +
+	"\vis_filtered\x18\x06 \x01(\bR\n" +
+	"isFiltered\"\x7f\n" +
 	"\x16CancelScheduledRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.tidemark.v1.PositionR\bposition\x12\x16\n" +
@@ -690,42 +711,44 @@ var file_tidemark_v1_schedules_proto_goTypes = []any{
 	(*Cancelled)(nil),                   // 8: tidemark.v1.Cancelled
 	(*Position)(nil),                    // 9: tidemark.v1.Position
 	(*ReadConsistency)(nil),             // 10: tidemark.v1.ReadConsistency
-	(*Event)(nil),                       // 11: tidemark.v1.Event
-	(*ReadState)(nil),                   // 12: tidemark.v1.ReadState
-	(*RetentionPreview)(nil),            // 13: tidemark.v1.RetentionPreview
-	(*timestamppb.Timestamp)(nil),       // 14: google.protobuf.Timestamp
-	(*ContextConflict)(nil),             // 15: tidemark.v1.ContextConflict
+	(*Query)(nil),                       // 11: tidemark.v1.Query
+	(*Event)(nil),                       // 12: tidemark.v1.Event
+	(*ReadState)(nil),                   // 13: tidemark.v1.ReadState
+	(*RetentionPreview)(nil),            // 14: tidemark.v1.RetentionPreview
+	(*timestamppb.Timestamp)(nil),       // 15: google.protobuf.Timestamp
+	(*ContextConflict)(nil),             // 16: tidemark.v1.ContextConflict
 }
 var file_tidemark_v1_schedules_proto_depIdxs = []int32{
 	9,  // 0: tidemark.v1.ListScheduledRequest.from_position:type_name -> tidemark.v1.Position
 	10, // 1: tidemark.v1.ListScheduledRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	11, // 2: tidemark.v1.ListScheduledResponse.events:type_name -> tidemark.v1.Event
-	9,  // 3: tidemark.v1.ListScheduledResponse.next_position:type_name -> tidemark.v1.Position
-	12, // 4: tidemark.v1.ListScheduledResponse.read_state:type_name -> tidemark.v1.ReadState
-	9,  // 5: tidemark.v1.ListScheduledResponse.last_position:type_name -> tidemark.v1.Position
-	9,  // 6: tidemark.v1.CancelScheduledRequest.position:type_name -> tidemark.v1.Position
-	13, // 7: tidemark.v1.CancelScheduledResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	9,  // 8: tidemark.v1.RescheduleScheduledRequest.position:type_name -> tidemark.v1.Position
-	9,  // 9: tidemark.v1.RescheduleScheduledResponse.position:type_name -> tidemark.v1.Position
-	10, // 10: tidemark.v1.GetScheduledOutcomeRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	14, // 11: tidemark.v1.GetScheduledOutcomeResponse.pending:type_name -> google.protobuf.Timestamp
-	9,  // 12: tidemark.v1.GetScheduledOutcomeResponse.happened:type_name -> tidemark.v1.Position
-	15, // 13: tidemark.v1.GetScheduledOutcomeResponse.dropped:type_name -> tidemark.v1.ContextConflict
-	8,  // 14: tidemark.v1.GetScheduledOutcomeResponse.cancelled:type_name -> tidemark.v1.Cancelled
-	12, // 15: tidemark.v1.GetScheduledOutcomeResponse.read_state:type_name -> tidemark.v1.ReadState
-	0,  // 16: tidemark.v1.Schedules.ListScheduled:input_type -> tidemark.v1.ListScheduledRequest
-	2,  // 17: tidemark.v1.Schedules.CancelScheduled:input_type -> tidemark.v1.CancelScheduledRequest
-	4,  // 18: tidemark.v1.Schedules.RescheduleScheduled:input_type -> tidemark.v1.RescheduleScheduledRequest
-	6,  // 19: tidemark.v1.Schedules.GetScheduledOutcome:input_type -> tidemark.v1.GetScheduledOutcomeRequest
-	1,  // 20: tidemark.v1.Schedules.ListScheduled:output_type -> tidemark.v1.ListScheduledResponse
-	3,  // 21: tidemark.v1.Schedules.CancelScheduled:output_type -> tidemark.v1.CancelScheduledResponse
-	5,  // 22: tidemark.v1.Schedules.RescheduleScheduled:output_type -> tidemark.v1.RescheduleScheduledResponse
-	7,  // 23: tidemark.v1.Schedules.GetScheduledOutcome:output_type -> tidemark.v1.GetScheduledOutcomeResponse
-	20, // [20:24] is the sub-list for method output_type
-	16, // [16:20] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	11, // 2: tidemark.v1.ListScheduledRequest.query:type_name -> tidemark.v1.Query
+	12, // 3: tidemark.v1.ListScheduledResponse.events:type_name -> tidemark.v1.Event
+	9,  // 4: tidemark.v1.ListScheduledResponse.next_position:type_name -> tidemark.v1.Position
+	13, // 5: tidemark.v1.ListScheduledResponse.read_state:type_name -> tidemark.v1.ReadState
+	9,  // 6: tidemark.v1.ListScheduledResponse.last_position:type_name -> tidemark.v1.Position
+	9,  // 7: tidemark.v1.CancelScheduledRequest.position:type_name -> tidemark.v1.Position
+	14, // 8: tidemark.v1.CancelScheduledResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	9,  // 9: tidemark.v1.RescheduleScheduledRequest.position:type_name -> tidemark.v1.Position
+	9,  // 10: tidemark.v1.RescheduleScheduledResponse.position:type_name -> tidemark.v1.Position
+	10, // 11: tidemark.v1.GetScheduledOutcomeRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	15, // 12: tidemark.v1.GetScheduledOutcomeResponse.pending:type_name -> google.protobuf.Timestamp
+	9,  // 13: tidemark.v1.GetScheduledOutcomeResponse.happened:type_name -> tidemark.v1.Position
+	16, // 14: tidemark.v1.GetScheduledOutcomeResponse.dropped:type_name -> tidemark.v1.ContextConflict
+	8,  // 15: tidemark.v1.GetScheduledOutcomeResponse.cancelled:type_name -> tidemark.v1.Cancelled
+	13, // 16: tidemark.v1.GetScheduledOutcomeResponse.read_state:type_name -> tidemark.v1.ReadState
+	0,  // 17: tidemark.v1.Schedules.ListScheduled:input_type -> tidemark.v1.ListScheduledRequest
+	2,  // 18: tidemark.v1.Schedules.CancelScheduled:input_type -> tidemark.v1.CancelScheduledRequest
+	4,  // 19: tidemark.v1.Schedules.RescheduleScheduled:input_type -> tidemark.v1.RescheduleScheduledRequest
+	6,  // 20: tidemark.v1.Schedules.GetScheduledOutcome:input_type -> tidemark.v1.GetScheduledOutcomeRequest
+	1,  // 21: tidemark.v1.Schedules.ListScheduled:output_type -> tidemark.v1.ListScheduledResponse
+	3,  // 22: tidemark.v1.Schedules.CancelScheduled:output_type -> tidemark.v1.CancelScheduledResponse
+	5,  // 23: tidemark.v1.Schedules.RescheduleScheduled:output_type -> tidemark.v1.RescheduleScheduledResponse
+	7,  // 24: tidemark.v1.Schedules.GetScheduledOutcome:output_type -> tidemark.v1.GetScheduledOutcomeResponse
+	21, // [21:25] is the sub-list for method output_type
+	17, // [17:21] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_schedules_proto_init() }

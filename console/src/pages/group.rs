@@ -50,7 +50,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
         section #parked data-refresh {
             h2 { "Parked events" } (failure::part(visit, parked, |page| parked_events(visit, &page, group.parked)))
         }
-        section #consumers data-refresh { h2 { "Consumers" } (problems::list(problems::of_consumers(&group))) (CONSUMERS.of(group.consumers.iter().map(consumer), none)) }
+        section #consumers data-refresh { h2 { "Consumers" } (problems::list(problems::of_consumers(boundary, &group))) (CONSUMERS.of(group.consumers.iter().map(consumer), none)) }
         section { h2 { "Definition" } (definition(&group)) }
     };
     let same = Same::new("group show", "Groups/GetGroup", json!({"boundary": boundary, "name": name}))

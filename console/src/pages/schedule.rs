@@ -36,6 +36,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         from_position,
         count: ROWS,
         consistency: visit.consistency(),
+        query: None,
     };
     let own = links::tab(boundary, "schedule");
     let rows = failure::part(visit, visit.call(request).await, |page| {

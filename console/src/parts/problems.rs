@@ -102,7 +102,12 @@ pub(crate) fn of_groups(groups: &[v1::Group]) -> Vec<Problem> {
             next,
         )
     };
-    some_of(parking.into_iter().map(one), "groups have parked events", links::GROUPS)
+    let blocked = Vec::from_iter(
+        groups.iter().filter_map(|group| health::blocked_group(&group.boundary, group)).map(Problem::from),
+    );
+    let mut problems = some_of(blocked.into_iter(), "groups deliver no new events", links::GROUPS);
+    problems.extend(some_of(parking.into_iter().map(one), "groups have parked events", links::GROUPS));
+    problems
 }
 
 pub(crate) fn of_subscribers(subscriptions: &[v1::Subscription]) -> Vec<Problem> {
@@ -111,7 +116,7 @@ pub(crate) fn of_subscribers(subscriptions: &[v1::Subscription]) -> Vec<Problem>
     some_of(failures.into_iter(), "subscribers have failed", links::LEASES)
 }
 
-pub(crate) fn of_consumers(group: &v1::Group) -> Vec<Problem> {
+pub(crate) fn of_consumers(boundary: &str, group: &v1::Group) -> Vec<Problem> {
     let differs = |text| {
         health::Problem::new(
             Severity::Warning,
@@ -119,7 +124,8 @@ pub(crate) fn of_consumers(group: &v1::Group) -> Vec<Problem> {
             format!("It is told: {text}."),
         )
     };
-    groups::differences(group).take(LISTED_MAX).map(differs).map(Problem::from).collect()
+    let differences = groups::differences(group).take(LISTED_MAX).map(differs);
+    health::blocked_group(boundary, group).into_iter().chain(differences).map(Problem::from).collect()
 }
 
 pub(crate) fn of_relays(leases: &[v1::Lease]) -> Vec<Problem> {

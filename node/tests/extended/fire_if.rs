@@ -153,6 +153,7 @@ async fn what_has_a_handle_is_cancelled_and_moved_by_it() {
     let (mut from_position, mut listed) = (None, Vec::new());
     loop {
         let request = v1::ListScheduledRequest {
+            query: None,
             boundary: "orders".to_owned(),
             count: 1,
             from_position,

@@ -151,7 +151,11 @@ impl Consumer {
 const ACK: settle_request::Verdict = settle_request::Verdict::Ack(v1::Ack {});
 
 fn nack(delay_ms: Option<u64>) -> settle_request::Verdict {
-    settle_request::Verdict::Nack(v1::Nack { delay_ms, reason: "the printer burns".to_owned() })
+    settle_request::Verdict::Nack(v1::Nack {
+        delay_ms,
+        reason: "the printer burns".to_owned(),
+        ..Default::default()
+    })
 }
 
 fn open(credit: u32) -> v1::ConsumeOpen {

@@ -24,9 +24,7 @@ pub fn ndjson(event: &Event) -> String {
         content_fields(event)
     );
     if let (Some(created), Some(expires)) = (&event.date_created, &event.expires_at) {
-        let ms =
-            |at: &prost_types::Timestamp| i128::from(at.seconds) * 1_000 + i128::from(at.nanos / 1_000_000);
-        let ttl_ms = ms(expires) - ms(created);
+        let ttl_ms = milliseconds(expires) - milliseconds(created);
         line.push_str(&format!(",\"ttl_ms\":{ttl_ms},\"expires_at\":{}", json!(timestamp(expires))));
     }
     for (name, text) in
@@ -39,12 +37,26 @@ pub fn ndjson(event: &Event) -> String {
     if let Some(condition) = &event.condition {
         let fire_if: Vec<_> = condition.fire_if.iter().map(observation_text).collect();
         line.push_str(&format!(",\"handle\":{},\"fire_if\":{}", condition.handle, json!(fire_if)));
+        if condition.next_index > 0 {
+            line.push_str(",\"fire_if_is_truncated\":true");
+        }
     }
     line.push_str(&format!(",\"write_id\":{},\"date\":{}", json!(event.write_id), json!(date(event))));
     if let Some(position) = event.position {
         line.push_str(&format!(",\"sort_key\":\"{}\"", sort_key(position)));
     }
     line + "}"
+}
+
+/// An event that has not happened yet, as one line from which `tidemark append` schedules a copy for the same time.
+pub fn scheduled_ndjson(event: &Event) -> String {
+    let mut line = ndjson(event);
+    line.pop();
+    format!("{line},\"deliver_at_ms\":{}}}", event.date_created.as_ref().map_or(0, milliseconds))
+}
+
+fn milliseconds(at: &prost_types::Timestamp) -> i128 {
+    i128::from(at.seconds) * 1_000 + i128::from(at.nanos / 1_000_000)
 }
 
 /// The position with leading zeros, so that strings sort as the log does. It still parses as a position.

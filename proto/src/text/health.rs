@@ -3,11 +3,11 @@
 #[cfg(test)]
 mod tests;
 
-use super::figures::{bytes, duration_ms, grouped};
+use super::figures::{bytes, counted, duration_ms, grouped};
 use crate::{
     peer::DiskSpace,
     query_text::observed_text,
-    v1::{CostlyCondition, GetClusterInfoResponse, MemberInfo, Role, Subscription},
+    v1::{CostlyCondition, GetClusterInfoResponse, Group, GroupDefinition, MemberInfo, Role, Subscription},
 };
 
 /// A healthy follower may lag by this many entries: those in flight under full load.
@@ -119,6 +119,18 @@ pub fn subscriber_failure(subscription: &Subscription) -> Option<Problem> {
     let what =
         format!("the subscriber {subscriber_name} of {boundary} has failed{}{cause}", at.unwrap_or_default());
     Some(Problem::new(Severity::Warning, what, next))
+}
+
+/// A group of `boundary` that delivers no new event, because retries take all of its room.
+pub fn blocked_group(boundary: &str, group: &Group) -> Option<Problem> {
+    let GroupDefinition { name, max_in_flight, .. } = group.definition.as_ref()?;
+    (group.retrying >= u64::from(*max_in_flight) && group.backlog > group.retrying).then(|| {
+        let retrying = counted(group.retrying, "retrying event");
+        let what = format!("the group {name} of {boundary} delivers no new events: its in-flight limit is used up by {retrying}");
+        let next = "Each frees its place when it succeeds, is parked or expires. Correct what makes them fail, \
+                    or raise the limit with `tidemark group change --max-in-flight`.";
+        Problem::new(Severity::Warning, what, next)
+    })
 }
 
 /// What the [`problems`] mean for writes, in one clause.

@@ -7,7 +7,10 @@ use tidemark_state_machine::{
     AppendOutcome, Boundary, BoundaryState, Fingerprint,
     access::AUDIT_BOUNDARY,
     catalog::ADMIN_BOUNDARY,
-    command::{AppendRequest, FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_FAILOVER, FEATURE_LEVEL_TRACES},
+    command::{
+        AppendRequest, FEATURE_LEVEL_ALIASES, FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_FAILOVER,
+        FEATURE_LEVEL_TRACES,
+    },
     context::Basis,
 };
 use tidemark_storage::Position;
@@ -142,6 +145,12 @@ impl Api {
             basis.edition ^= self.reads.token_mask().ok_or(ApiError::Recovering)?;
             let context = &mut Arc::make_mut(&mut save.request).context;
             *context = context.take().map(|context| context.with_basis(Some(Basis::from_record(*basis))));
+        }
+        if save.request.has_alias()
+            && self.raft.progress().borrow().feature_level < FEATURE_LEVEL_ALIASES
+            && let Some(tracking) = &mut Arc::make_mut(&mut save.request).tracking
+        {
+            tracking.alias = None;
         }
         // A trace is no reason to refuse an event.
         if let Some(context) = trace.context()

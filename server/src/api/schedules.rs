@@ -8,6 +8,7 @@ use tidemark_state_machine::{
     conditional::{PendingPage, conditional_event, read_pending},
     counters::counters,
     outcome::DELAY_MS_MAX,
+    query::Matcher,
     read::{self, Page},
     retention::{REMOVED, Release},
 };
@@ -37,13 +38,15 @@ impl Api {
         deadline: Instant,
     ) -> Result<v1::ListScheduledResponse, ApiError> {
         let page = validate::list_scheduled(request, &self.limits)?;
+        let check = |query| validate::checked_query(&request.boundary, Some(query), &self.limits);
+        let matcher = request.query.as_ref().map(check).transpose()?.map(|query| Matcher::new(&query));
         let budget = self.reads.read_budgets();
         let size = self.page_size(request.count);
         let most = (page.count, size.bytes);
         let found = self.reads.read(&request.boundary, page.level, deadline, move |snapshot, boundary| {
             let plain = read::read_scheduled(snapshot, boundary, page.from, most, &mut budget())?;
             let pending = read_pending(snapshot, boundary, page.from, most)?;
-            let (events, next) = in_order_of_time(boundary, plain, pending, size)?;
+            let (events, next) = in_order_of_time(boundary, plain, pending, matcher.as_ref(), size)?;
             Ok((
                 events,
                 next,
@@ -58,6 +61,7 @@ impl Api {
             last_position: last.map(position_to_message),
             scheduled,
             read_state: Some(read_state),
+            is_filtered: request.query.is_some(),
         })
     }
 
@@ -208,14 +212,23 @@ fn in_order_of_time(
     boundary: &Boundary,
     plain: Page,
     pending: PendingPage,
+    matcher: Option<&Matcher>,
     size: PageSize,
 ) -> Result<(Vec<v1::Event>, Option<Position>), Fault> {
     let end = [plain.next, pending.next].into_iter().flatten().min();
     let mut events = Vec::with_capacity(plain.events.len() + pending.events.len());
     for (key, value) in plain.events {
-        events.push((key.position(), event::to_message(Event::decode(key, value)?)?));
+        let event = Event::decode(key, value)?;
+        if matcher.is_none_or(|matcher| matcher.matches(&event)) {
+            events.push((key.position(), event::to_message(event)?));
+        }
     }
     for (event, _) in pending.events {
+        if let Some(matcher) = matcher
+            && !matcher.matches(&event.to_event(boundary)?)
+        {
+            continue;
+        }
         events.push((event.place(boundary), receivable(event::pending_to_message(&event, boundary)?, size)));
     }
     events.retain(|(place, _)| end.is_none_or(|end| *place < end));

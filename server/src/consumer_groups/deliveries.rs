@@ -5,6 +5,7 @@
 //! follow the cursor up to the first event that is open or skipped.
 
 mod advances;
+mod deferred;
 mod doubted;
 mod skipped;
 
@@ -50,6 +51,8 @@ enum State {
 struct Open {
     /// Deliveries that failed.
     attempts: u32,
+    /// Deliveries that failed, and used up no attempt.
+    deferrals: u32,
     /// The state has a row that says that it waits.
     has_row: bool,
     key: Option<Key>,
@@ -66,6 +69,7 @@ impl Open {
     fn new(key: Option<Key>) -> Self {
         Self {
             attempts: 0,
+            deferrals: 0,
             has_row: false,
             key,
             state: State::Ready,
@@ -81,7 +85,11 @@ impl Open {
 
     /// It was not delivered yet, so it is not in flight.
     fn is_new(&self) -> bool {
-        self.state == State::Ready && !self.has_row
+        self.state == State::Ready && !self.has_failed()
+    }
+
+    fn has_failed(&self) -> bool {
+        self.has_row || self.deferrals > 0
     }
 }
 
@@ -516,7 +524,7 @@ impl DeliveryTracker {
                 line.busy += usize::from(open.is_busy());
                 self.offer_first(key);
             }
-            None if open.state == State::Ready && !open.is_doubted => self.offer(position, open.has_row),
+            None if open.state == State::Ready && !open.is_doubted => self.offer(position, open.has_failed()),
             None => {}
         }
     }
@@ -572,12 +580,12 @@ impl DeliveryTracker {
             self.withdraw(offered);
         }
         if let Some((position, open)) = first {
-            self.offer(position, open.has_row);
+            self.offer(position, open.has_failed());
         }
     }
 
-    fn offer(&mut self, position: Position, has_row: bool) {
-        if has_row { &mut self.again } else { &mut self.fresh }.insert(position);
+    fn offer(&mut self, position: Position, has_failed: bool) {
+        if has_failed { &mut self.again } else { &mut self.fresh }.insert(position);
     }
 
     fn withdraw(&mut self, position: Position) {

@@ -378,6 +378,7 @@ impl Dispatcher {
         });
         GroupActivity {
             in_flight: self.tracker.held() as u64,
+            deferred: self.tracker.deferred() as u64,
             delivered: self.delivered,
             redelivered: self.redelivered,
             consumers: consumers.collect(),

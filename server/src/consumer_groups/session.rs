@@ -229,8 +229,8 @@ impl Session {
     async fn settle(&mut self, request: v1::SettleRequest) -> Result<(), ApiError> {
         let said = match request.verdict {
             Some(v1::settle_request::Verdict::Ack(v1::Ack {})) => ConsumerVerdict::Ack,
-            Some(v1::settle_request::Verdict::Nack(v1::Nack { delay_ms, reason })) => {
-                ConsumerVerdict::Nack { delay_ms, reason: cut(reason) }
+            Some(v1::settle_request::Verdict::Nack(nack)) => {
+                ConsumerVerdict::Nack(v1::Nack { reason: cut(nack.reason), ..nack })
             }
             Some(v1::settle_request::Verdict::Extend(v1::Extend {})) => ConsumerVerdict::Extend,
             Some(v1::settle_request::Verdict::Park(v1::Park { reason })) => {

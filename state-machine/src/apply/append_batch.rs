@@ -156,7 +156,7 @@ fn append(
         );
     }
     if let Some(tracking) = &request.tracking {
-        tracking::advance(state, request.boundary, tracking);
+        tracking::advance(state, request.boundary, tracking)?;
     }
     if let Some(idempotency) = &request.idempotency {
         let key = IdempotencyKey { boundary: request.boundary, key_hash: idempotency.key_hash };

@@ -58,6 +58,19 @@ pub struct Tracking {
     pub source: String,
     /// Must be larger than the boundary's last one of the source.
     pub position: u64,
+    /// A second source and its position, which are stored unless the boundary has that source.
+    pub alias: Option<Box<(String, u64)>>,
+}
+
+impl Tracking {
+    fn to_record(&self) -> record::Tracking {
+        let (alias, alias_position) = self.alias.as_deref().cloned().unwrap_or_default();
+        record::Tracking { source: self.source.clone(), position: self.position, alias, alias_position }
+    }
+
+    fn from_record(record::Tracking { source, position, alias, alias_position }: record::Tracking) -> Self {
+        Self { source, position, alias: (!alias.is_empty()).then(|| Box::new((alias, alias_position))) }
+    }
 }
 
 /// One event of a save.
@@ -148,7 +161,9 @@ pub(super) fn check_batch<R: Borrow<AppendRequest>>(
 impl AppendRequest {
     /// The feature level that a replica must support to apply this request.
     pub fn feature_level(&self) -> u32 {
-        if self.basis().is_some() {
+        if self.has_alias() {
+            super::FEATURE_LEVEL_ALIASES
+        } else if self.basis().is_some() {
             super::FEATURE_LEVEL_FAILOVER
         } else if self.events.first().is_some_and(|event| crate::stored_event::is_traced(&event.stored)) {
             // All events of a save have its trace, or none.
@@ -197,6 +212,11 @@ impl AppendRequest {
                 event.stored = [&event.stored[..], &field].concat().into();
             }
         }
+    }
+
+    /// Whether its tracked source has an alias.
+    pub fn has_alias(&self) -> bool {
+        self.tracking.as_ref().is_some_and(|tracking| tracking.alias.is_some())
     }
 
     fn basis(&self) -> Option<Basis> {
@@ -253,10 +273,7 @@ impl AppendRequest {
             idempotency: self.idempotency.map(Idempotency::to_record),
             context: self.context.as_ref().map(|context| context.encoded().clone()).unwrap_or_default(),
             checked: self.checked.as_ref().map(CheckedHistory::to_record),
-            tracking: self.tracking.as_ref().map(|tracking| record::Tracking {
-                source: tracking.source.clone(),
-                position: tracking.position,
-            }),
+            tracking: self.tracking.as_ref().map(Tracking::to_record),
             fence: self.fence.as_ref().map(Fence::to_record),
             verifier: self.context.as_ref().map(|context| context.verifier().0.clone()).unwrap_or_default(),
             basis: self.basis().map(Basis::to_record),
@@ -280,9 +297,7 @@ impl AppendRequest {
                 .map(|context| context.with_verifier(Verifier(request.verifier)))
                 .map(|context| context.with_basis(request.basis.map(Basis::from_record))),
             checked: request.checked.map(CheckedHistory::from_record).transpose()?,
-            tracking: request
-                .tracking
-                .map(|tracking| Tracking { source: tracking.source, position: tracking.position }),
+            tracking: request.tracking.map(Tracking::from_record),
             fence: request.fence.map(Fence::from_record).transpose()?,
         })
     }

@@ -126,8 +126,11 @@ pub const FEATURE_LEVEL_EXPIRED_ANCESTORS: u32 = 26;
 /// Leaders hand ordered groups over, and appends can have a basis.
 pub const FEATURE_LEVEL_FAILOVER: u32 = 27;
 
+/// A tracked source can have an alias.
+pub const FEATURE_LEVEL_ALIASES: u32 = 28;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_FAILOVER;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_ALIASES;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -65,7 +65,7 @@ fn batch() -> AppendBatch {
                     observed_expires_at_ms: vec![None],
                     clock_ms: 5,
                 }),
-                tracking: Some(Tracking { source: "crm".into(), position: u64::MAX }),
+                tracking: Some(Tracking { source: "crm".into(), position: u64::MAX, alias: None }),
             },
             AppendRequest {
                 fence: None,

@@ -287,7 +287,10 @@ impl<S: Site> Shop<'_, S> {
         match (self.chance(failing), self.chance(0.7)) {
             (false, _) => (Handling::Done, Verdict::Ack(v1::Ack {})),
             (true, true) => (Handling::Parked, Verdict::Park(v1::Park { reason })),
-            (true, false) => (Handling::Retried, Verdict::Nack(v1::Nack { delay_ms: None, reason })),
+            (true, false) => {
+                let keeps_attempt = event.position.is_some_and(|at| at.prepare_position % 2 == 0);
+                (Handling::Retried, Verdict::Nack(v1::Nack { reason, keeps_attempt, ..Default::default() }))
+            }
         }
     }
 }

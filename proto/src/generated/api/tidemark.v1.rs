@@ -636,6 +636,10 @@ pub struct SaveEventsRequest {
     /// Needs `consistency` and feature level 27. A repeat under the same idempotency key may have another one.
     #[prost(message, optional, tag = "9")]
     pub basis: ::core::option::Option<Basis>,
+    /// A second source, which is stored with `tracking` unless the boundary already has it. It never fails the append, and a repeat
+    /// under the same idempotency key may have another one. Ignored without `tracking`, and below feature level 28.
+    #[prost(message, optional, tag = "10")]
+    pub tracking_alias: ::core::option::Option<Tracking>,
 }
 /// What a decision has read. If one of those events may have changed or gone, the append fails with a CONTEXT_CONFLICT of its first
 /// condition, whose `actual` equals `expected`. The conditions themselves detect new events.
@@ -4758,6 +4762,13 @@ pub struct Nack {
     /// If the event is parked, the first 512 bytes are stored.
     #[prost(string, tag = "2")]
     pub reason: ::prost::alloc::string::String,
+    /// The delay is at least the group's backoff, and gets up to a quarter of jitter. A node of an earlier release ignores this.
+    #[prost(bool, tag = "3")]
+    pub backs_off: bool,
+    /// The failure is not the event's: it is delivered again as the same attempt, and its backoff still doubles. A new leader forgets
+    /// the delay. A node of an earlier release counts the attempt.
+    #[prost(bool, tag = "4")]
+    pub keeps_attempt: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Extend {}
@@ -9126,7 +9137,7 @@ pub mod leases_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListScheduledRequest {
     #[prost(string, tag = "1")]
     pub boundary: ::prost::alloc::string::String,
@@ -9138,6 +9149,9 @@ pub struct ListScheduledRequest {
     pub count: u32,
     #[prost(message, optional, tag = "4")]
     pub consistency: ::core::option::Option<ReadConsistency>,
+    /// Absent: every event. With a query, a page searches `count` events, so it may be empty although others follow.
+    #[prost(message, optional, tag = "5")]
+    pub query: ::core::option::Option<Query>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListScheduledResponse {
@@ -9155,6 +9169,9 @@ pub struct ListScheduledResponse {
     /// Where the last scheduled event stands. A listing has all that were there at its first page once `next_position` is after this.
     #[prost(message, optional, tag = "5")]
     pub last_position: ::core::option::Option<Position>,
+    /// The request has a query, and the node has applied it. A node of an earlier release ignores queries.
+    #[prost(bool, tag = "6")]
+    pub is_filtered: bool,
 }
 /// Names the event by its position or by its handle.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -287,6 +287,11 @@ pub struct Tracking {
     pub source: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub position: u64,
+    /// A second source, which gets `alias_position` unless the boundary has it. Empty: none. Feature level 28.
+    #[prost(string, tag = "3")]
+    pub alias: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub alias_position: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EventToAppend {

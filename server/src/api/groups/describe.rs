@@ -218,7 +218,7 @@ impl Api {
                 backlog: state.backlog,
                 backlog_is_exact: state.backlog_is_exact,
                 in_flight: live.in_flight,
-                retrying: state.progress.retries.into(),
+                retrying: u64::from(state.progress.retries) + live.deferred,
                 parked: state.progress.parked.into(),
                 oldest_unsettled_ms: state.oldest_unsettled_ms,
                 delivered: live.delivered,

@@ -68,7 +68,8 @@ pub(crate) fn save_with_context(
         request_digest: request_digest(&request),
     });
     let basis = request.basis.map(|given| basis(given, context.is_some())).transpose()?;
-    let v1::SaveEventsRequest { boundary, events, tracking, .. } = request;
+    let v1::SaveEventsRequest { boundary, events, tracking, tracking_alias, .. } = request;
+    let v1::Tracking { source: alias, position: alias_position } = tracking_alias.unwrap_or_default();
     let (boundary, mut events) = encode(boundary, events, new_event_id);
     let count = events.len();
     let conditional = conditions.iter().map(|(index, _)| *index).collect();
@@ -85,8 +86,12 @@ pub(crate) fn save_with_context(
         idempotency,
         context: context.as_ref().map(|context| context.encoded().clone()).unwrap_or_default(),
         checked: None,
-        tracking: tracking
-            .map(|tracking| record::Tracking { source: tracking.source, position: tracking.position }),
+        tracking: tracking.map(|v1::Tracking { source, position }| record::Tracking {
+            source,
+            position,
+            alias,
+            alias_position,
+        }),
     };
     let bytes = request.encoded_len();
     size("max_save_bytes", bytes as u64, limits.max_save_bytes)?;
@@ -116,9 +121,13 @@ fn check(request: &v1::SaveEventsRequest, limits: &Limits) -> Result<(), ApiErro
     }
     size("max_events_per_save", request.events.len() as u64, limits.max_events_per_save as u64)?;
     Field::Request("idempotency_key").label(&request.idempotency_key, limits)?;
-    if let Some(tracking) = &request.tracking {
-        Field::Request("tracking.source").required(&tracking.source)?;
-        Field::Request("tracking.source").label(&tracking.source, limits)?;
+    for (field, tracking) in
+        [("tracking.source", &request.tracking), ("tracking_alias.source", &request.tracking_alias)]
+    {
+        if let Some(tracking) = tracking {
+            Field::Request(field).required(&tracking.source)?;
+            Field::Request(field).label(&tracking.source, limits)?;
+        }
     }
     let mut json = Checker::new(limits.max_json_depth);
     for (index, event) in request.events.iter().enumerate() {

@@ -56,6 +56,26 @@ fn an_event_is_with_one_consumer_until_it_fails() {
 }
 
 #[test]
+fn a_deferred_event_keeps_its_attempt_its_room_and_the_floor() {
+    let mut tracker = found(GroupDefinition { max_in_flight: 1, ..usual() }, 2);
+    for deferrals in 1..=3 {
+        assert_eq!(tracker.deliver(at(1), 1, 0), 1);
+        assert_eq!(tracker.defer(at(1), 1, 2, 50), Ruling::Stale, "it is another one's");
+        assert_eq!(tracker.defer(at(1), 1, 1, 50), Ruling::Done);
+        tracker.wake(49);
+        assert_eq!((tracker.deliverable(10), tracker.advances()), (vec![], vec![]));
+        tracker.wake(50);
+        assert_eq!(
+            (tracker.deliverable(10), tracker.deferrals(at(1)), tracker.deferred()),
+            (vec![at(1)], deferrals, 1)
+        );
+    }
+    tracker.deliver(at(1), 1, 50);
+    ack(&mut tracker, 1, 1, 1);
+    assert_eq!((tracker.deliverable(10), tracker.deferred()), (vec![at(2)], 0));
+}
+
+#[test]
 fn a_doubted_retry_takes_no_room() {
     let mut tracker = tracker(GroupDefinition { max_in_flight: 1, ..usual() });
     tracker.waits(&Retry { position: at(1), attempts: 1, not_before_ms: 50 }, Some([1; 16]));

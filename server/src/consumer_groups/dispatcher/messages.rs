@@ -78,7 +78,7 @@ pub(in crate::consumer_groups) struct ClaimedDeliveries {
 #[derive(Clone, Debug)]
 pub(in crate::consumer_groups) enum ConsumerVerdict {
     Ack,
-    Nack { delay_ms: Option<u64>, reason: String },
+    Nack(v1::Nack),
     Extend,
     Release,
     Park { reason: String },
@@ -89,6 +89,8 @@ pub(in crate::consumer_groups) enum ConsumerVerdict {
 pub(crate) struct GroupActivity {
     /// Events that consumers have.
     pub(crate) in_flight: u64,
+    /// Events that are retried although the state has no failed attempt of them.
+    pub(crate) deferred: u64,
     /// Deliveries since this node leads.
     pub(crate) delivered: u64,
     /// Those among them that were not the first of their event.

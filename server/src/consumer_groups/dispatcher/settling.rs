@@ -61,6 +61,17 @@ impl Dispatcher {
         self.clock.now_ms() + delay_ms.min(BACKOFF_MS_MAX)
     }
 
+    /// When the event is due again after a consumer's nack.
+    fn retry_after(&self, nack: &v1::Nack, position: Position, attempt: u32) -> u64 {
+        let failures = attempt.saturating_add(self.tracker.deferrals(position));
+        if !nack.backs_off {
+            return self.retry_at(failures, nack.delay_ms);
+        }
+        let delay_ms = self.group.definition.backoff_ms(failures).max(nack.delay_ms.unwrap_or(0));
+        let jitter_ms = self.shared.environment.random.next_u64() % (delay_ms / 4 + 1);
+        self.retry_at(failures, Some(delay_ms.saturating_add(jitter_ms)))
+    }
+
     /// Looks at each delivery for itself: one that is refused holds up no other.
     pub(super) fn claim(&mut self, consumer: ConsumerId, claims: ClaimedDeliveries) {
         let request = self.next_request;
@@ -69,20 +80,21 @@ impl Dispatcher {
         for (index, (position, attempt)) in claims.deliveries.into_iter().enumerate() {
             let verdict = match &claims.said {
                 ConsumerVerdict::Ack => Some(Verdict::Ack),
-                ConsumerVerdict::Nack { delay_ms, reason } => Some(Verdict::Nack {
+                ConsumerVerdict::Nack(nack) => (!nack.keeps_attempt).then(|| Verdict::Nack {
                     attempt,
-                    retry_at_ms: self.retry_at(attempt, *delay_ms),
-                    reason: reason.clone(),
+                    retry_at_ms: self.retry_after(nack, position, attempt),
+                    reason: nack.reason.clone(),
                 }),
                 ConsumerVerdict::Park { reason } => Some(Verdict::Park { attempt, reason: reason.clone() }),
                 ConsumerVerdict::Extend | ConsumerVerdict::Release => None,
             };
-            let ruling = match &verdict {
-                Some(verdict) => self.tracker.settle(position, attempt, consumer, verdict),
-                None if matches!(claims.said, ConsumerVerdict::Release) => {
-                    self.tracker.release(position, attempt, consumer)
+            let ruling = match (&verdict, &claims.said) {
+                (Some(verdict), _) => self.tracker.settle(position, attempt, consumer, verdict),
+                (None, ConsumerVerdict::Release) => self.tracker.release(position, attempt, consumer),
+                (None, ConsumerVerdict::Nack(nack)) => {
+                    self.tracker.defer(position, attempt, consumer, self.retry_after(nack, position, attempt))
                 }
-                None => self.tracker.extend(position, attempt, consumer, self.clock.now_ms()),
+                (None, _) => self.tracker.extend(position, attempt, consumer, self.clock.now_ms()),
             };
             results.push(match ruling {
                 Ruling::Done => v1::SettleResult::Done,
@@ -100,7 +112,10 @@ impl Dispatcher {
                 self.queue.push_back(Queued { settlement, decides, asked_by });
             }
         }
-        if matches!(claims.said, ConsumerVerdict::Release) {
+        if matches!(
+            claims.said,
+            ConsumerVerdict::Release | ConsumerVerdict::Nack(v1::Nack { keeps_attempt: true, .. })
+        ) {
             self.end_released_spans();
         }
         if missing == 0 {

@@ -48,7 +48,7 @@ fn conditional(run: &Run, life: &BoundaryLife, number: u64) -> AppendRequest {
     AppendRequest {
         context: Some(WriteContext::new(vec![Observation { query, position: Position::NONE }])),
         checked: Some(checked),
-        tracking: Some(Tracking { source: format!("source {number}"), position: 1 }),
+        tracking: Some(Tracking { source: format!("source {number}"), position: 1, alias: None }),
         ..request(life, vec![event("conditional")])
     }
 }

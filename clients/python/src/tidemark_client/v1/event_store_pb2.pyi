@@ -35,7 +35,7 @@ class EventToSave(_message.Message):
     def __init__(self, event_id: _Optional[str] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., metadata: _Optional[bytes] = ..., content_type: _Optional[str] = ..., attributes: _Optional[_Iterable[_Union[_types_pb2.Attribute, _Mapping]]] = ..., deliver_at_ms: _Optional[int] = ..., delay_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., fire_if: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ...) -> None: ...
 
 class SaveEventsRequest(_message.Message):
-    __slots__ = ("boundary", "events", "consistency", "idempotency_key", "tracking", "traceparent", "tracestate", "fingerprint", "basis")
+    __slots__ = ("boundary", "events", "consistency", "idempotency_key", "tracking", "traceparent", "tracestate", "fingerprint", "basis", "tracking_alias")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
@@ -45,6 +45,7 @@ class SaveEventsRequest(_message.Message):
     TRACESTATE_FIELD_NUMBER: _ClassVar[int]
     FINGERPRINT_FIELD_NUMBER: _ClassVar[int]
     BASIS_FIELD_NUMBER: _ClassVar[int]
+    TRACKING_ALIAS_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     events: _containers.RepeatedCompositeFieldContainer[EventToSave]
     consistency: _containers.RepeatedCompositeFieldContainer[_types_pb2.Observation]
@@ -54,7 +55,8 @@ class SaveEventsRequest(_message.Message):
     tracestate: str
     fingerprint: str
     basis: Basis
-    def __init__(self, boundary: _Optional[str] = ..., events: _Optional[_Iterable[_Union[EventToSave, _Mapping]]] = ..., consistency: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., idempotency_key: _Optional[str] = ..., tracking: _Optional[_Union[Tracking, _Mapping]] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ..., fingerprint: _Optional[str] = ..., basis: _Optional[_Union[Basis, _Mapping]] = ...) -> None: ...
+    tracking_alias: Tracking
+    def __init__(self, boundary: _Optional[str] = ..., events: _Optional[_Iterable[_Union[EventToSave, _Mapping]]] = ..., consistency: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., idempotency_key: _Optional[str] = ..., tracking: _Optional[_Union[Tracking, _Mapping]] = ..., traceparent: _Optional[str] = ..., tracestate: _Optional[str] = ..., fingerprint: _Optional[str] = ..., basis: _Optional[_Union[Basis, _Mapping]] = ..., tracking_alias: _Optional[_Union[Tracking, _Mapping]] = ...) -> None: ...
 
 class Basis(_message.Message):
     __slots__ = ("view_token", "first_position", "expires_at_ms")

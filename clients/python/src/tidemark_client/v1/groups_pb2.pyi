@@ -407,12 +407,16 @@ class Ack(_message.Message):
     def __init__(self) -> None: ...
 
 class Nack(_message.Message):
-    __slots__ = ("delay_ms", "reason")
+    __slots__ = ("delay_ms", "reason", "backs_off", "keeps_attempt")
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    BACKS_OFF_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     delay_ms: int
     reason: str
-    def __init__(self, delay_ms: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+    backs_off: bool
+    keeps_attempt: bool
+    def __init__(self, delay_ms: _Optional[int] = ..., reason: _Optional[str] = ..., backs_off: bool = ..., keeps_attempt: bool = ...) -> None: ...
 
 class Extend(_message.Message):
     __slots__ = ()

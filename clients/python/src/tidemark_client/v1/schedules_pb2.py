@@ -28,7 +28,7 @@ from tidemark_client.v1 import event_store_pb2 as tidemark_dot_v1_dot_event__sto
 from tidemark_client.v1 import types_pb2 as tidemark_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btidemark/v1/schedules.proto\x12\x0btidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\x98\x01\n\x14ListScheduledRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12,\n\rfrom_position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x04 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\"\xd6\x01\n\x15ListScheduledResponse\x12\"\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x12.tidemark.v1.Event\x12,\n\rnext_position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x11\n\tscheduled\x18\x03 \x01(\x04\x12*\n\nread_state\x18\x04 \x01(\x0b\x32\x16.tidemark.v1.ReadState\x12,\n\rlast_position\x18\x05 \x01(\x0b\x32\x15.tidemark.v1.Position\"c\n\x16\x43\x61ncelScheduledRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\'\n\x08position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x0e\n\x06handle\x18\x03 \x01(\x04\"I\n\x17\x43\x61ncelScheduledResponse\x12.\n\x07removes\x18\x01 \x01(\x0b\x32\x1d.tidemark.v1.RetentionPreview\"~\n\x1aRescheduleScheduledRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\'\n\x08position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x15\n\rdeliver_at_ms\x18\x03 \x01(\x03\x12\x0e\n\x06handle\x18\x04 \x01(\x04\"F\n\x1bRescheduleScheduledResponse\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"q\n\x1aGetScheduledOutcomeRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0e\n\x06handle\x18\x02 \x01(\x04\x12\x31\n\x0b\x63onsistency\x18\x03 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\"\x8c\x02\n\x1bGetScheduledOutcomeResponse\x12-\n\x07pending\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.TimestampH\x00\x12)\n\x08happened\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.PositionH\x00\x12/\n\x07\x64ropped\x18\x03 \x01(\x0b\x32\x1c.tidemark.v1.ContextConflictH\x00\x12+\n\tcancelled\x18\x04 \x01(\x0b\x32\x16.tidemark.v1.CancelledH\x00\x12*\n\nread_state\x18\x05 \x01(\x0b\x32\x16.tidemark.v1.ReadStateB\t\n\x07outcome\"\x0b\n\tCancelled2\x95\x03\n\tSchedules\x12V\n\rListScheduled\x12!.tidemark.v1.ListScheduledRequest\x1a\".tidemark.v1.ListScheduledResponse\x12\\\n\x0f\x43\x61ncelScheduled\x12#.tidemark.v1.CancelScheduledRequest\x1a$.tidemark.v1.CancelScheduledResponse\x12h\n\x13RescheduleScheduled\x12\'.tidemark.v1.RescheduleScheduledRequest\x1a(.tidemark.v1.RescheduleScheduledResponse\x12h\n\x13GetScheduledOutcome\x12\'.tidemark.v1.GetScheduledOutcomeRequest\x1a(.tidemark.v1.GetScheduledOutcomeResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1btidemark/v1/schedules.proto\x12\x0btidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ctidemark/v1/boundaries.proto\x1a\x1dtidemark/v1/event_store.proto\x1a\x17tidemark/v1/types.proto\"\xbb\x01\n\x14ListScheduledRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12,\n\rfrom_position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x04 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\x12!\n\x05query\x18\x05 \x01(\x0b\x32\x12.tidemark.v1.Query\"\xeb\x01\n\x15ListScheduledResponse\x12\"\n\x06\x65vents\x18\x01 \x03(\x0b\x32\x12.tidemark.v1.Event\x12,\n\rnext_position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x11\n\tscheduled\x18\x03 \x01(\x04\x12*\n\nread_state\x18\x04 \x01(\x0b\x32\x16.tidemark.v1.ReadState\x12,\n\rlast_position\x18\x05 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x13\n\x0bis_filtered\x18\x06 \x01(\x08\"c\n\x16\x43\x61ncelScheduledRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\'\n\x08position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x0e\n\x06handle\x18\x03 \x01(\x04\"I\n\x17\x43\x61ncelScheduledResponse\x12.\n\x07removes\x18\x01 \x01(\x0b\x32\x1d.tidemark.v1.RetentionPreview\"~\n\x1aRescheduleScheduledRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\'\n\x08position\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.Position\x12\x15\n\rdeliver_at_ms\x18\x03 \x01(\x03\x12\x0e\n\x06handle\x18\x04 \x01(\x04\"F\n\x1bRescheduleScheduledResponse\x12\'\n\x08position\x18\x01 \x01(\x0b\x32\x15.tidemark.v1.Position\"q\n\x1aGetScheduledOutcomeRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0e\n\x06handle\x18\x02 \x01(\x04\x12\x31\n\x0b\x63onsistency\x18\x03 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\"\x8c\x02\n\x1bGetScheduledOutcomeResponse\x12-\n\x07pending\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.TimestampH\x00\x12)\n\x08happened\x18\x02 \x01(\x0b\x32\x15.tidemark.v1.PositionH\x00\x12/\n\x07\x64ropped\x18\x03 \x01(\x0b\x32\x1c.tidemark.v1.ContextConflictH\x00\x12+\n\tcancelled\x18\x04 \x01(\x0b\x32\x16.tidemark.v1.CancelledH\x00\x12*\n\nread_state\x18\x05 \x01(\x0b\x32\x16.tidemark.v1.ReadStateB\t\n\x07outcome\"\x0b\n\tCancelled2\x95\x03\n\tSchedules\x12V\n\rListScheduled\x12!.tidemark.v1.ListScheduledRequest\x1a\".tidemark.v1.ListScheduledResponse\x12\\\n\x0f\x43\x61ncelScheduled\x12#.tidemark.v1.CancelScheduledRequest\x1a$.tidemark.v1.CancelScheduledResponse\x12h\n\x13RescheduleScheduled\x12\'.tidemark.v1.RescheduleScheduledRequest\x1a(.tidemark.v1.RescheduleScheduledResponse\x12h\n\x13GetScheduledOutcome\x12\'.tidemark.v1.GetScheduledOutcomeRequest\x1a(.tidemark.v1.GetScheduledOutcomeResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,23 +36,23 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'tidemark_client.v1.schedule
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_LISTSCHEDULEDREQUEST']._serialized_start=164
-  _globals['_LISTSCHEDULEDREQUEST']._serialized_end=316
-  _globals['_LISTSCHEDULEDRESPONSE']._serialized_start=319
-  _globals['_LISTSCHEDULEDRESPONSE']._serialized_end=533
-  _globals['_CANCELSCHEDULEDREQUEST']._serialized_start=535
-  _globals['_CANCELSCHEDULEDREQUEST']._serialized_end=634
-  _globals['_CANCELSCHEDULEDRESPONSE']._serialized_start=636
-  _globals['_CANCELSCHEDULEDRESPONSE']._serialized_end=709
-  _globals['_RESCHEDULESCHEDULEDREQUEST']._serialized_start=711
-  _globals['_RESCHEDULESCHEDULEDREQUEST']._serialized_end=837
-  _globals['_RESCHEDULESCHEDULEDRESPONSE']._serialized_start=839
-  _globals['_RESCHEDULESCHEDULEDRESPONSE']._serialized_end=909
-  _globals['_GETSCHEDULEDOUTCOMEREQUEST']._serialized_start=911
-  _globals['_GETSCHEDULEDOUTCOMEREQUEST']._serialized_end=1024
-  _globals['_GETSCHEDULEDOUTCOMERESPONSE']._serialized_start=1027
-  _globals['_GETSCHEDULEDOUTCOMERESPONSE']._serialized_end=1295
-  _globals['_CANCELLED']._serialized_start=1297
-  _globals['_CANCELLED']._serialized_end=1308
-  _globals['_SCHEDULES']._serialized_start=1311
-  _globals['_SCHEDULES']._serialized_end=1716
+  _globals['_LISTSCHEDULEDREQUEST']._serialized_end=351
+  _globals['_LISTSCHEDULEDRESPONSE']._serialized_start=354
+  _globals['_LISTSCHEDULEDRESPONSE']._serialized_end=589
+  _globals['_CANCELSCHEDULEDREQUEST']._serialized_start=591
+  _globals['_CANCELSCHEDULEDREQUEST']._serialized_end=690
+  _globals['_CANCELSCHEDULEDRESPONSE']._serialized_start=692
+  _globals['_CANCELSCHEDULEDRESPONSE']._serialized_end=765
+  _globals['_RESCHEDULESCHEDULEDREQUEST']._serialized_start=767
+  _globals['_RESCHEDULESCHEDULEDREQUEST']._serialized_end=893
+  _globals['_RESCHEDULESCHEDULEDRESPONSE']._serialized_start=895
+  _globals['_RESCHEDULESCHEDULEDRESPONSE']._serialized_end=965
+  _globals['_GETSCHEDULEDOUTCOMEREQUEST']._serialized_start=967
+  _globals['_GETSCHEDULEDOUTCOMEREQUEST']._serialized_end=1080
+  _globals['_GETSCHEDULEDOUTCOMERESPONSE']._serialized_start=1083
+  _globals['_GETSCHEDULEDOUTCOMERESPONSE']._serialized_end=1351
+  _globals['_CANCELLED']._serialized_start=1353
+  _globals['_CANCELLED']._serialized_end=1364
+  _globals['_SCHEDULES']._serialized_start=1367
+  _globals['_SCHEDULES']._serialized_end=1772
 # @@protoc_insertion_point(module_scope)

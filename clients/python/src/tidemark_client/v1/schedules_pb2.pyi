@@ -13,30 +13,34 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ListScheduledRequest(_message.Message):
-    __slots__ = ("boundary", "from_position", "count", "consistency")
+    __slots__ = ("boundary", "from_position", "count", "consistency", "query")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     FROM_POSITION_FIELD_NUMBER: _ClassVar[int]
     COUNT_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    QUERY_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     from_position: _types_pb2.Position
     count: int
     consistency: _types_pb2.ReadConsistency
-    def __init__(self, boundary: _Optional[str] = ..., from_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., count: _Optional[int] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ...) -> None: ...
+    query: _types_pb2.Query
+    def __init__(self, boundary: _Optional[str] = ..., from_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., count: _Optional[int] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ...) -> None: ...
 
 class ListScheduledResponse(_message.Message):
-    __slots__ = ("events", "next_position", "scheduled", "read_state", "last_position")
+    __slots__ = ("events", "next_position", "scheduled", "read_state", "last_position", "is_filtered")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_POSITION_FIELD_NUMBER: _ClassVar[int]
     SCHEDULED_FIELD_NUMBER: _ClassVar[int]
     READ_STATE_FIELD_NUMBER: _ClassVar[int]
     LAST_POSITION_FIELD_NUMBER: _ClassVar[int]
+    IS_FILTERED_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_store_pb2.Event]
     next_position: _types_pb2.Position
     scheduled: int
     read_state: _event_store_pb2.ReadState
     last_position: _types_pb2.Position
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., scheduled: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    is_filtered: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., scheduled: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., is_filtered: bool = ...) -> None: ...
 
 class CancelScheduledRequest(_message.Message):
     __slots__ = ("boundary", "position", "handle")
