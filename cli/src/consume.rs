@@ -1,7 +1,9 @@
 //! `tidemark consume`: prints the events of a consumer group, passes them to a command, or posts them to a URL.
 
+mod blame;
 mod cloud_event;
 mod signature;
+mod target;
 mod webhook;
 
 use std::{process::Stdio, sync::Arc, time::Duration};
@@ -19,7 +21,7 @@ use tokio::{
     time::timeout,
 };
 
-use self::webhook::{PostArgs, Webhook};
+use self::{target::PostArgs, webhook::Webhook};
 use crate::{
     exit::CliError,
     group::Name,

@@ -207,6 +207,74 @@ def long_pause(hook: Hook) -> None:
     assert [sent["id"] for sent in hook.requests()] == [event["id"] for event in hook.stored()]
 
 
+def outages(hook: Hook) -> None:
+    """The group has the default attempts, and a thousandth of the default backoffs."""
+    hook.group("change", "--shortest-backoff=1ms", "--longest-backoff=300ms")
+    hook.start(output=subprocess.DEVNULL)
+    for turn, status in enumerate([None, 502, 503, 500]):
+        if status is None:
+            hook.kill_receiver()
+        failing = {0: 12 * [{"status": status}] if status else []}
+        hook.append(*({"data": {"key": n % 4, "n": 12 * turn + n, "responses": failing.get(n // 4, [])}} for n in range(12)))
+        if status is None:
+            wait_until("more attempts than allowed have failed", lambda: json.loads(hook.group("show"))["delivered"] > 48)
+            hook.listen()
+        wait_until("all are settled", lambda: json.loads(hook.group("show"))["backlog"] == 0, pause=0.2)
+        assert json.loads(hook.group("show"))["parked"] == 0, (status, hook.group("parked"))
+    numbers = [sent["data"]["n"] for sent in hook.requests() if not sent["response"]]
+    for key in range(4):
+        assert [n for n in numbers if n % 4 == key] == list(range(key, 48, 4)), numbers
+
+
+def bad_events(hook: Hook) -> None:
+    """Other events pass those that get 502, and prove that their attempts count."""
+    hook.group("change", "--max-attempts=2")
+    hook.append(*({"data": {"responses": 9999 * [{"status": 502}]}} for _ in range(2)))
+    hook.start(output=subprocess.DEVNULL)
+
+    def are_parked() -> bool:
+        hook.plan({})
+        return bool(json.loads(hook.group("show"))["parked"] == 2)
+
+    wait_until("both are parked", are_parked)
+    assert hook.group("parked").count("502 Bad Gateway") == 2
+
+
+def backoffs(hook: Hook) -> None:
+    hook.group("change", "--shortest-backoff=2s", "--longest-backoff=2s")
+    hook.plan({"status": 400, "headers": {"Retry-After": "1"}})
+    hook.consume(2, "1 event handled")
+    refused, accepted = hook.requests()
+    assert accepted["at"] - refused["at"] >= 1.8, "Retry-After has shortened the backoff"
+
+
+def expiry(hook: Hook) -> None:
+    hook.plan({"status": 429, "headers": {"Retry-After": "4"}})
+    hook.start("--limit=2")
+    hook.wait_for(1)
+    hook.append({"ttl_ms": 1500})
+    hook.ends(0, "1 event handled")
+    assert [sent["id"] for sent in hook.requests()] == 2 * [hook.stored()[0]["id"]]
+
+
+def changing_files(hook: Hook) -> None:
+    hook.write("secret", new_secret())
+    hook.group("change", "--max-attempts=1000")
+    command = hook.start("--header-file", hook.write("headers", "WebHook-Request-Origin: old"))
+    hook.plan({})
+    hook.wait_for(1)
+    hook.write("headers", "WebHook-Request-Origin: new")
+    hook.write("secret", hook.secret)
+    wait_until("it is accepted", lambda: not hook.requests()[-1]["response"])
+    hook.write("secret", TOKEN)
+    hook.plan({})
+    wait_until("both are accepted", lambda: len({sent["id"] for sent in hook.requests() if not sent["response"]}) == 2)
+    origins = [sent["headers"]["webhook-request-origin"] for sent in hook.requests()]
+    assert (origins[0], origins[-1]) == ("old", "new"), origins
+    command.terminate()
+    hook.ends(130, "keep the previous")
+
+
 def redirects(hook: Hook) -> None:
     hook.plan(*({"status": status, "headers": {"Location": f"{hook.url}/moved"}} for status in [302, 307]))
     hook.consume(4, "302 Found; redirects are not followed", "2 events handled")
@@ -245,7 +313,7 @@ def secrets(hook: Hook) -> None:
     for rotating in [f"{new_secret(24)}\r\n{hook.secret}\r\n", f"{hook.secret}\n\n{new_secret(64)}"]:
         hook.write("secret", rotating)
         hook.consume(1, "1 event handled")
-    for wrong in [TOKEN, "Content-Length: 1"]:
+    for wrong in [TOKEN, "Content-Length: 1", "Webhook-Id: 1"]:
         hook.start("--header-file", hook.write("headers", wrong))
         hook.ends(2, "--header-file needs")
     hook.secret_file = hook.secret
@@ -324,6 +392,7 @@ def main() -> None:
     parser.add_argument("--kills", type=int, default=1, help="of each of the three")
     options = parser.parse_args()
     checks = [retry_after, endless_responses, contents, long_pause, redirects, gone_and_parked, secrets, https]
+    checks = [outages, expiry, *checks, bad_events, backoffs, changing_files]
     with tempfile.TemporaryDirectory(prefix="tidemark-webhooks-") as scratch:
         (single := Path(scratch, "single")).mkdir()
         # One node, so that no election repeats a request.
