@@ -26,6 +26,10 @@ pub trait Destination: Send + Sync {
     async fn read(&self, request: GetEventsRequest) -> Result<GetEventsResponse, Error>;
     /// The indexes that were created on request.
     async fn indexes(&self, boundary: &str) -> Result<Vec<Index>, Error>;
+    /// The node's limit, if it tells it.
+    async fn max_event_bytes(&self) -> Result<Option<u64>, Error> {
+        Ok(None)
+    }
     /// Whether the schemas refuse events.
     async fn enforces_schemas(&self, _boundary: &str) -> Result<bool, Error> {
         Ok(false)
@@ -56,13 +60,21 @@ impl Destination for Client {
         self.list_indexes(ListIndexesRequest { boundary: boundary.to_owned(), ..Default::default() }).await
     }
 
+    async fn max_event_bytes(&self) -> Result<Option<u64>, Error> {
+        Ok(self.server_info().await?.limits.map(|limits| limits.max_event_bytes))
+    }
+
     async fn enforces_schemas(&self, boundary: &str) -> Result<bool, Error> {
         Ok(self.get_boundary(boundary).await?.boundary.unwrap_or_default().schema_mode()
             >= SchemaMode::Enforce)
     }
 
     async fn misfits(&self, request: ValidateEventsRequest) -> Result<Vec<RefusedEvent>, Error> {
-        self.validate_events(request).await
+        match self.validate_events(request).await {
+            // A node of an earlier release judges the events when they are saved.
+            Err(Error::Api(error)) if error.code() == tonic::Code::Unimplemented => Ok(Vec::new()),
+            judged => judged,
+        }
     }
 }
 

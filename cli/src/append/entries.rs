@@ -8,10 +8,10 @@ use tokio::sync::mpsc;
 
 use super::{
     identity,
-    input::{Conversions, Input, LineError, Prefix, Record},
+    input::{Conversions, Doubt, Doubts, Input, LineError, Prefix, Purpose, Record},
     tally::Named,
 };
-use crate::{arguments::time::moment, exit::CliError, output};
+use crate::{arguments::time::moment, exit::CliError};
 
 /// A batch is closed at this size, so that large events stay below what a server takes in one save.
 pub const MAX_BATCH_BYTES: usize = 4 << 20;
@@ -49,20 +49,6 @@ impl Entry {
     pub fn new(event: EventToSave, line: u64, prefix: Option<Prefix>) -> Self {
         Self { digest: identity::digest(&event), bytes: event.encoded_len(), event, line, prefix }
     }
-
-    fn converted(
-        event: EventToSave,
-        conversions: &mut Conversions<'_>,
-        line: u64,
-        prefix: Option<Prefix>,
-    ) -> Result<Self, LineError> {
-        if !identity::counts_as_written(&event) {
-            return Ok(Self::new(conversions.convert(event)?, line, prefix));
-        }
-        let written = Self::new(event, line, prefix);
-        let event = conversions.convert(written.event)?;
-        Ok(Self { bytes: event.encoded_len(), event, ..written })
-    }
 }
 
 #[derive(Default)]
@@ -84,43 +70,20 @@ impl Entries {
     pub fn read(input: Input, at_once: usize, invalid: Invalid) -> Self {
         let (sender, chunks) = mpsc::channel(READ_AHEAD);
         tokio::task::spawn_blocking(move || {
-            let (mut chunk, mut stopped, mut has_warned) = (Chunk::default(), Ok(()), false);
-            let (mut has_padded_type, mut conversions) = (false, Conversions::new(&input));
-            let read = input.read(&mut |Record { line, event, prefix }| {
-                let place = || format!("{}:{line}", input.source.label());
-                match (
-                    event.and_then(|event| Entry::converted(event, &mut conversions, line, prefix)),
-                    invalid,
-                ) {
-                    (Ok(entry), _) => {
-                        let event = &entry.event;
-                        has_warned = has_warned || warn_of_seconds(event, place);
-                        if event.event_type.trim() != event.event_type
-                            && !std::mem::replace(&mut has_padded_type, true)
-                        {
-                            output::warn(format!(
-                                "{}: the type {:?} has spaces around it, which queries must match too",
-                                place(),
-                                event.event_type
-                            ));
-                        }
-                        chunk.bytes += entry.bytes;
-                        chunk.entries.push(entry);
-                    }
-                    (Err(reason), Invalid::Skip) if !reason.is_ambiguous() => {
-                        chunk.invalid.add(|| format!("{}: {reason}", place()))
-                    }
-                    (Err(reason), _) => stopped = Err(CliError::Line { place: place(), reason }),
-                }
+            let (mut reader, mut chunk, mut stopped) =
+                (Reader::new(&input, invalid), Chunk::default(), Ok(()));
+            let read = input.read(&mut |record| {
+                stopped = reader.add(record, &mut chunk);
                 let is_full = chunk.entries.len() >= at_once || chunk.bytes >= MAX_BATCH_BYTES;
                 stopped.is_ok() && (!is_full || sender.blocking_send(Ok(std::mem::take(&mut chunk))).is_ok())
             });
-            if read.is_ok() && stopped.is_ok() {
-                conversions.warn_of_unseen();
+            let ended = reader.raise_doubts().and(read).and(stopped);
+            if ended.is_ok() {
+                reader.conversions.warn_of_unseen();
             }
             // A send fails only if the import has already ended.
             let _ = sender.blocking_send(Ok(chunk));
-            if let Err(error) = read.and(stopped) {
+            if let Err(error) = ended {
                 let _ = sender.blocking_send(Err(error));
             }
         });
@@ -162,17 +125,96 @@ impl Entries {
     }
 }
 
-/// Says whether it has warned.
-fn warn_of_seconds(event: &EventToSave, place: impl Fn() -> String) -> bool {
-    match event.delivery {
-        Some(Delivery::DeliverAtMs(at)) if SECONDS_SINCE_1970.contains(&at) => {
-            output::warn(format!(
+/// Makes entries of the records of one input.
+struct Reader<'a> {
+    input: &'a Input,
+    invalid: Invalid,
+    conversions: Conversions<'a>,
+    doubts: Doubts,
+    /// Those about lines that are stored already.
+    past_doubts: Doubts,
+    has_seconds: bool,
+    has_padded_type: bool,
+}
+
+impl<'a> Reader<'a> {
+    fn new(input: &'a Input, invalid: Invalid) -> Self {
+        let (conversions, doubts, past_doubts) =
+            (Conversions::new(input), Doubts::default(), Doubts::default());
+        Self { input, invalid, conversions, doubts, past_doubts, has_seconds: false, has_padded_type: false }
+    }
+
+    fn place(&self, line: u64) -> String {
+        format!("{}:{line}", self.input.source.label())
+    }
+
+    fn add(
+        &mut self,
+        Record { line, event, prefix, cells, doubt }: Record<'_>,
+        chunk: &mut Chunk,
+    ) -> Result<(), CliError> {
+        cells.iter().for_each(|cell| self.conversions.readings.note(*cell));
+        let entry = event.and_then(|event| self.entry(event, line, prefix));
+        for doubt in doubt.into_iter().chain(self.conversions.readings.end_row(line, entry.is_ok())) {
+            if line > self.input.imported_lines {
+                self.doubts.add(line, doubt);
+            } else if !matches!(doubt, Doubt::Contradiction { .. })
+                && self.past_doubts.add(line, doubt.clone())
+            {
+                self.input.warn(format!("{}: this was imported before, but {doubt}", self.place(line)));
+            }
+        }
+        // A check goes on, so that it names all columns at once.
+        if self.input.purpose != Purpose::Check {
+            self.raise_doubts()?;
+        }
+        match entry {
+            Ok(entry) => {
+                self.warn_of_slips(&entry);
+                chunk.bytes += entry.bytes;
+                chunk.entries.push(entry);
+            }
+            Err(reason) if self.invalid == Invalid::Skip && !reason.is_ambiguous() => {
+                chunk.invalid.add(|| format!("{}: {reason}", self.place(line)))
+            }
+            Err(reason) => return Err(CliError::Line { place: self.place(line), reason }),
+        }
+        Ok(())
+    }
+
+    fn raise_doubts(&mut self) -> Result<(), CliError> {
+        let Some(&(line, _)) = self.doubts.0.first() else { return Ok(()) };
+        Err(CliError::Line { place: self.place(line), reason: std::mem::take(&mut self.doubts).into() })
+    }
+
+    fn entry(&mut self, event: EventToSave, line: u64, prefix: Option<Prefix>) -> Result<Entry, LineError> {
+        let digest = match self.input.purpose {
+            Purpose::Check => blake3::Hash::from_bytes([0; 32]),
+            _ if identity::counts_as_written(&event) => identity::digest(&event),
+            _ => return Ok(Entry::new(self.conversions.convert(event)?, line, prefix)),
+        };
+        let event = self.conversions.convert(event)?;
+        Ok(Entry { digest, bytes: event.encoded_len(), event, line, prefix })
+    }
+
+    fn warn_of_slips(&mut self, Entry { event, line, .. }: &Entry) {
+        if let Some(Delivery::DeliverAtMs(at)) = event.delivery
+            && SECONDS_SINCE_1970.contains(&at)
+            && !std::mem::replace(&mut self.has_seconds, true)
+        {
+            self.input.warn(format!(
                 "{}: deliver_at_ms {at} is {}, so the event happens at once; if these are seconds, write {at}000",
-                place(),
+                self.place(*line),
                 moment(at.unsigned_abs())
             ));
-            true
         }
-        Some(_) | None => false,
+        if event.event_type.trim() != event.event_type && !std::mem::replace(&mut self.has_padded_type, true)
+        {
+            self.input.warn(format!(
+                "{}: the type {:?} has spaces around it, which queries must match too",
+                self.place(*line),
+                event.event_type
+            ));
+        }
     }
 }

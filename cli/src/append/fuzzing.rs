@@ -44,7 +44,9 @@ fn read_events(input: &Input) {
     let (mut line, mut conversions) = (1, Conversions::new(input));
     let read = input.read(&mut |record| {
         assert!(std::mem::replace(&mut line, record.line) <= record.line);
-        let _ = record.event.and_then(|event| conversions.convert(event));
+        record.cells.iter().for_each(|cell| conversions.readings.note(*cell));
+        let is_valid = record.event.and_then(|event| conversions.convert(event)).is_ok();
+        conversions.readings.end_row(line, is_valid);
         true
     });
     read.unwrap_or_else(|error| assert_names_line(&input.source, &error));

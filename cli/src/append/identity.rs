@@ -82,6 +82,11 @@ impl Chain {
         })
     }
 
+    /// Whether it is after an event.
+    pub fn has_events(self) -> bool {
+        self.has_events
+    }
+
     /// The name of the mark of a save that follows and begins with `first`; also its idempotency key. Inputs that agree so far
     /// and differ within the save take one `fork` each, from 0 on.
     pub fn mark_name(self, first: Hash, fork: u32) -> String {

@@ -15,7 +15,7 @@ use futures::{StreamExt, stream};
 use tidemark_client::Error;
 use tidemark_proto::{
     ApiError,
-    v1::{Observation, SaveEventsRequest, WriteResult},
+    v1::{Observation, SaveEventsRequest, Tracking, WriteResult},
 };
 use tokio::{
     sync::mpsc,
@@ -26,6 +26,7 @@ use super::{
     destination::{Destination, patiently},
     entries::{Entries, Invalid},
     identity::Scope,
+    origin::Earlier,
     plan::{Batch, Planner},
     rate_limit::RateLimit,
     tally::Tally,
@@ -67,6 +68,10 @@ pub struct ImportOptions {
     pub patience: Duration,
     /// Asks which events the schemas refuse before they are sent, and treats them like this.
     pub misfits: Option<Invalid>,
+    /// The first save leaves this beside its own mark.
+    pub text_mark: Option<Tracking>,
+    /// How an earlier import has read the same file.
+    pub earlier: Option<Earlier>,
 }
 
 /// Receives every batch that is done with, in the order of the input.
@@ -167,6 +172,7 @@ async fn save(
         consistency: options.observations.clone(),
         idempotency_key: batch.key.clone(),
         tracking: batch.mark.clone(),
+        tracking_alias: batch.text_mark.clone(),
         ..Default::default()
     };
     let (written, retries) = patiently(options.patience, || destination.save(request())).await;
@@ -202,4 +208,4 @@ fn event_index(field: &str) -> Option<usize> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

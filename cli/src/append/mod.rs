@@ -1,7 +1,8 @@
 //! `tidemark append`: appends the events of a file or of standard input to a boundary.
 //!
-//! `input` finds the events, `plan` leaves out those that the boundary has, and `import` saves the others.
+//! `input` finds the events, `check` tries all of a file, `plan` leaves out those that the boundary has, and `import` saves the others.
 
+mod check;
 mod destination;
 mod entries;
 #[cfg(fuzzing)]
@@ -9,6 +10,7 @@ pub mod fuzzing;
 mod identity;
 mod import;
 mod input;
+mod origin;
 mod plan;
 mod preview;
 mod progress;
@@ -29,7 +31,7 @@ use tidemark_client::Client;
 
 use self::{
     destination::Destination,
-    input::{CsvArgs, Mapping, ValueArgs},
+    input::{CsvArgs, Mapping, Purpose, ValueArgs},
     progress::Progress,
 };
 use crate::{
@@ -82,8 +84,9 @@ const RESTARTS_MAX: u32 = 100;
 /// Names in camelCase, CloudEvents and KurrentDB's JSON are recognised too. For any other JSON, give --type or
 /// --type-column: each object then becomes the data of an event.
 ///
-/// A file that is repeated, grown, moved or renamed writes what is new and nothing twice. Standard input is new each
-/// time, unless you give --key. docs/guides/importing.md has the rules.
+/// A file is checked whole before its first event is written. A file that is repeated, grown, moved or renamed
+/// writes what is new and nothing twice. Standard input is written while it is read, and is new each time,
+/// unless you give --key. docs/guides/importing.md has the rules.
 #[derive(Args, Debug)]
 pub struct AppendArgs {
     /// The boundary to append to.
@@ -161,11 +164,13 @@ impl AppendArgs {
             csv,
             mapping: (*self.mapping).clone(),
             values: (*self.values).clone(),
+            purpose: Purpose::Import,
+            imported_lines: 0,
         }
     }
 
-    fn entries(&self) -> Entries {
-        Entries::read(self.input(), self.batch.get(), self.invalid())
+    fn entries(&self, input: &Input) -> Entries {
+        Entries::read(input.clone(), self.batch.get(), self.invalid())
     }
 
     fn invalid(&self) -> Invalid {
@@ -197,19 +202,22 @@ impl AppendArgs {
             rate: self.rate,
             patience: Duration::from_secs(self.patience),
             misfits: (self.dry_run || self.skip_invalid).then(|| self.invalid()),
+            text_mark: None,
+            earlier: None,
         }
     }
 }
 
 /// Runs the command; `client` is the attempt to connect.
 pub async fn run(client: Result<Client, CliError>, args: AppendArgs, output: Output) -> Result<(), CliError> {
-    let input = args.input();
+    let mut input = args.input();
     let progress_file = progress_file(&args, &input.source)?;
-    let options = args.options(resume_point(&args, progress_file.as_deref())?);
+    let mut options = args.options(resume_point(&args, progress_file.as_deref())?);
     if args.dry_run {
         let client = with_boundary(client, &args.boundary).await;
-        let destination = client.as_ref().map(|client| client as &dyn Destination);
-        return preview::run(destination, &options, args.entries(), output).await;
+        let destination = client.as_ref().map_or(&preview::Empty as &dyn Destination, |client| client);
+        check::run(destination, &mut input, &mut options, args.invalid()).await?;
+        return preview::run(destination, &options, args.entries(&input), output).await;
     }
     let client = client.map_err(|error| not_begun(error, output))?;
     let queries = options.observations.iter().filter_map(|fact| fact.query.as_ref());
@@ -222,15 +230,17 @@ pub async fn run(client: Result<Client, CliError>, args: AppendArgs, output: Out
         digest: String::new(),
     };
     let mut recorder = Recorder {
-        bar: output::progress(None, "events"),
+        bar: ProgressBar::hidden(),
         progress: progress_file.map(|path| (path, template)),
         written: Instant::now(),
     };
     let (started, mut tally) = (Instant::now(), Tally::default());
     let importing = async {
+        let events = check::run(&client, &mut input, &mut options, args.invalid()).await?;
+        recorder.bar = output::progress(events, "events");
         let mut restarts = if input.source.can_be_read_again() { RESTARTS_MAX } else { 0 };
         loop {
-            match import(&client, args.entries(), &options, &mut tally, &mut recorder).await {
+            match import(&client, args.entries(&input), &options, &mut tally, &mut recorder).await {
                 // The mark of the other import says whether it had the same events.
                 Err(CliError::Contested { .. }) if restarts > 0 => {
                     (restarts, tally) = (restarts - 1, Tally::default())
@@ -247,7 +257,12 @@ pub async fn run(client: Result<Client, CliError>, args: AppendArgs, output: Out
     let noted = recorder.note();
     tally.left_out.note(&options.label);
     tally.report(output, options.skip_lines, started.elapsed())?;
-    result.map_err(|error| stopped(error, &tally, &way_on(&args, &options.scope))).and(noted)?;
+    result
+        .map_err(|error| {
+            let way_on = way_on(&args, &options.scope, &error);
+            stopped(error, &tally, &way_on)
+        })
+        .and(noted)?;
     tally.left_out.require_valid(tally.events, &options)
 }
 
@@ -271,16 +286,28 @@ fn not_begun(error: CliError, output: Output) -> CliError {
 }
 
 /// How an import that has ended early goes on.
-fn way_on(args: &AppendArgs, scope: &Scope) -> String {
-    match scope {
-        Scope::Once(key) if args.key.is_none() => {
-            format!(
-                "to continue without doubles, send the same input to: {}",
-                command_line::with_key(Some(key))
-            )
+fn way_on(args: &AppendArgs, scope: &Scope, error: &CliError) -> String {
+    let is_of_input = error.code() == 1
+        && matches!(error, CliError::Line { .. } | CliError::EventRefused { .. } | CliError::Refused(_));
+    let first = match error {
+        CliError::EventRefused { .. } if is_of_input && args.unordered => {
+            "later batches may be stored too, and would be written again if you change the input; "
         }
-        Scope::Once(_) | Scope::Key(_) | Scope::Files => {
-            "run the same command again to continue; it writes nothing twice".to_owned()
+        _ if is_of_input => {
+            "other flags or other lines before this one would write them again; after a correction, "
+        }
+        _ => "",
+    };
+    match scope {
+        Scope::Once(key) if args.key.is_none() => format!(
+            "{first}to continue without doubles within the boundary's idempotency retention, send the same input to: {}",
+            command_line::with_key(Some(key))
+        ),
+        Scope::Once(_) => format!(
+            "{first}run the same command again within the boundary's idempotency retention to continue"
+        ),
+        Scope::Key(_) | Scope::Files => {
+            format!("{first}run the same command again to continue; it writes nothing twice")
         }
     }
 }

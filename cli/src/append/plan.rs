@@ -1,5 +1,6 @@
 //! Cuts the events of an input into saves, and leaves out those that the boundary has already.
 
+use futures::future::OptionFuture;
 use tidemark_client::Error;
 use tidemark_proto::v1::{EventToSave, Tracking, ValidateEventsRequest};
 
@@ -9,8 +10,9 @@ use super::{
     entries::{Entries, Entry, Invalid, MAX_BATCH_BYTES},
     identity::{Chain, MARKED_EVENTS_MAX, Scope, marked_events},
     input::Prefix,
+    origin::Earlier,
     stored_ids::{Stored, StoredIds},
-    tally::LeftOut,
+    tally::{LeftOut, Lines},
 };
 use crate::{exit::CliError, output};
 
@@ -28,6 +30,8 @@ pub struct Batch {
     pub key: String,
     /// The mark that the save leaves.
     pub mark: Option<Tracking>,
+    /// The text mark, if it is the first save.
+    pub text_mark: Option<Tracking>,
     /// The input up to the end of this part.
     pub prefix: Option<Prefix>,
     /// What is not saved of this part.
@@ -45,6 +49,8 @@ pub struct Planner<'a> {
     has_known_beginning: bool,
     stored_ids: Option<StoredIds>,
     enforces_schemas: Option<bool>,
+    text_mark: Option<Tracking>,
+    is_rehearsal: bool,
 }
 
 /// What the marks say of the next events.
@@ -66,7 +72,37 @@ impl<'a> Planner<'a> {
             has_known_beginning: false,
             stored_ids: None,
             enforces_schemas: None,
+            text_mark: options.text_mark.clone(),
+            is_rehearsal: false,
         }
+    }
+
+    /// Prints nothing, and asks for misfits also in a boundary without schemas.
+    #[must_use]
+    pub fn rehearsing(self) -> Self {
+        Self { is_rehearsal: true, enforces_schemas: Some(true), ..self }
+    }
+
+    /// The line of the last event that the first `saves` marks cover, or those that there are; 0 if there is none.
+    ///
+    /// # Errors
+    /// The cluster does not say what it has.
+    pub async fn imported_lines(mut self, saves: usize) -> Result<u64, CliError> {
+        let mut line = 0;
+        for _ in 0..saves {
+            let marked = async {
+                let first = self.entries.peek(1, usize::MAX).await?.first().map(|entry| entry.digest);
+                OptionFuture::from(first.map(|first| self.marked(first))).await.transpose()
+            };
+            match marked.await {
+                Ok(Some(Marked::Events(events))) => {
+                    line = self.pass(events).last().map_or(line, |entry| entry.line)
+                }
+                Ok(_) | Err(CliError::Line { .. }) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(line)
     }
 
     /// The next batch; nothing at the end of the input.
@@ -91,6 +127,7 @@ impl<'a> Planner<'a> {
         };
         batch.left_out.invalid = self.entries.take_invalid();
         self.leave_out_misfits(&mut batch).await?;
+        batch.text_mark = self.text_mark.take_if(|_| !batch.events.is_empty());
         Ok((batch != Batch::default()).then_some(batch))
     }
 
@@ -165,11 +202,21 @@ impl<'a> Planner<'a> {
     }
 
     async fn unknown(&mut self, first: blake3::Hash, forks: u32) -> Result<Batch, CliError> {
-        let name = self.chain.mark_name(first, forks);
+        let (name, is_growth) = (self.chain.mark_name(first, forks), self.chain.has_events() && forks == 0);
         let events =
             self.entries.peek(self.options.batch.min(MARKED_EVENTS_MAX), MAX_BATCH_BYTES).await?.len();
         let mut batch = batch_of(self.pass(events));
         let is_decided_by_ids = self.leave_out_stored(&mut batch).await?;
+        let may_repeat = !(is_growth || is_decided_by_ids) || batch.left_out.reused_ids != Lines::default();
+        if let Some(line) =
+            batch.lines.first().filter(|_| may_repeat && self.options.earlier == Some(Earlier::OtherFlags))
+        {
+            return Err(CliError::Refused(format!(
+                "{}:{line}: this file was imported before with other flags, which gave other events from here on; nothing was \
+                 written. Give the earlier flags, or a new --key NAME to write all events again",
+                self.options.label
+            )));
+        }
         if forks > 0
             && !is_decided_by_ids
             && let Some(line) = batch.lines.first()
@@ -178,9 +225,11 @@ impl<'a> Planner<'a> {
             if self.has_known_beginning {
                 return Err(CliError::Diverged { place });
             }
-            output::note(format!(
-                "{place}: an earlier input began with the same event but went on differently, so this one counts as new"
-            ));
+            if !self.is_rehearsal {
+                output::note(format!(
+                    "{place}: an earlier input began with the same event but went on differently, so this one counts as new"
+                ));
+            }
         }
         batch.mark = self.options.scope.has_marks().then(|| self.chain.mark(name.clone(), events));
         Ok(Batch { key: name, ..batch })
@@ -194,7 +243,7 @@ impl<'a> Planner<'a> {
         }
         let stored_ids = match &mut self.stored_ids {
             Some(loaded) => loaded,
-            empty => empty.insert(load_ids(self.destination, self.options).await?),
+            empty => empty.insert(load_ids(self.destination, self.options, self.is_rehearsal).await?),
         };
         let found = stored_ids.find(self.destination, self.options, &batch.events).await?;
         let is_decided = with_ids == found.len() && stored_ids.searched_only.is_none();
@@ -228,9 +277,13 @@ fn batch_of(entries: Vec<Entry>) -> Batch {
     Batch { events, lines, prefix, ..Batch::default() }
 }
 
-async fn load_ids(destination: &dyn Destination, options: &ImportOptions) -> Result<StoredIds, Error> {
+async fn load_ids(
+    destination: &dyn Destination,
+    options: &ImportOptions,
+    is_quiet: bool,
+) -> Result<StoredIds, Error> {
     let stored_ids = StoredIds::load(destination, options).await?;
-    if let Some(events) = stored_ids.searched_only {
+    if let Some(events) = stored_ids.searched_only.filter(|_| !is_quiet) {
         output::warn(format!(
             "the ids of this file are looked for among the newest {} only; to search all: tidemark index create {} by_id \
              --field @id --wait",

@@ -17,15 +17,15 @@ use crate::{
 /// A person looks at a few events; a pipe gets all.
 const SHOWN_ON_TERMINAL: u64 = 10;
 
-/// Reads the whole input, and writes nothing. Without a `destination`, all events count as new.
+/// Reads the whole input, and writes nothing.
 pub async fn run(
-    destination: Option<&dyn Destination>,
+    destination: &dyn Destination,
     options: &ImportOptions,
     entries: Entries,
     output: Output,
 ) -> Result<(), CliError> {
     let shown = if std::io::stdout().is_terminal() { SHOWN_ON_TERMINAL } else { u64::MAX };
-    let mut planner = Planner::new(destination.unwrap_or(&Empty), options, entries);
+    let mut planner = Planner::new(destination, options, entries);
     let (mut events, mut left_out) = (0, LeftOut::default());
     while let Some(batch) = planner.next().await? {
         for event in &batch.events {
@@ -43,7 +43,7 @@ pub async fn run(
 }
 
 /// A boundary that has nothing, and takes nothing.
-struct Empty;
+pub struct Empty;
 
 #[async_trait]
 impl Destination for Empty {

@@ -4,12 +4,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use blake3::Hash;
+use blake3::{Hash, Hasher};
 use serde_json::value::RawValue;
 use tidemark_client::Error;
 use tidemark_proto::v1::{
     Criterion, Direction, Event, EventToSave, GetEventsRequest, Index, IndexState, Position, Query, Tag,
 };
+use tidemark_state_machine::query::Value;
 
 use super::{
     ImportOptions,
@@ -28,6 +29,9 @@ const NEWEST_BYTES_MAX: usize = 64 << 20;
 /// Ids in one query, and events in one page.
 const IDS_PER_QUERY: usize = 100;
 const PAGE: u32 = 1_000;
+
+/// Deeper JSON is compared as it is written, because each level is parsed once more.
+const LEVELS_MAX: usize = 32;
 
 /// What the boundary has under the id of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,11 +174,61 @@ fn of_erased(id: &str, event_type: &str) -> Hash {
     digest_of([id.as_bytes(), event_type.as_bytes()])
 }
 
-/// The same whatever the spacing of the data and the order of its root fields.
+/// The same however the JSON is spaced, escaped and ordered, and however it writes its numbers.
 fn fingerprint(id: &str, event_type: &str, content_type: &str, data: &[u8]) -> Hash {
-    let fields =
-        is_json(content_type).then(|| serde_json::from_slice::<BTreeMap<String, &RawValue>>(data).ok());
-    let sorted =
-        fields.flatten().and_then(|fields| serde_json::to_vec(&fields).ok()).map(|json| compact(&json));
-    digest_of([id.as_bytes(), event_type.as_bytes(), sorted.as_deref().unwrap_or(data)])
+    let json = is_json(content_type).then(|| serde_json::from_slice::<&RawValue>(data).ok()).flatten();
+    let data = json.map_or_else(|| digest_of([data]), |json| meaning(json.get(), LEVELS_MAX));
+    digest_of([id.as_bytes(), event_type.as_bytes(), data.as_bytes()])
+}
+
+/// `json` is one valid value.
+fn meaning(json: &str, levels: usize) -> Hash {
+    let mut hasher = Hasher::new();
+    let inner = |json: &RawValue| meaning(json.get(), levels - 1);
+    let identity = match json.as_bytes()[0] {
+        b'{' if levels > 0 => serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok().map(|members| {
+            for (name, value) in members {
+                hasher
+                    .update(&name.len().to_le_bytes())
+                    .update(name.as_bytes())
+                    .update(inner(value).as_bytes());
+            }
+            "{".to_owned()
+        }),
+        b'[' if levels > 0 => serde_json::from_str::<Vec<&RawValue>>(json).ok().map(|elements| {
+            for element in elements {
+                hasher.update(inner(element).as_bytes());
+            }
+            "[".to_owned()
+        }),
+        b'"' => {
+            serde_json::from_str::<String>(json).ok().and_then(|text| Value::Text(text.into()).identity())
+        }
+        _ => Value::Number(json.into()).identity(),
+    };
+    let identity = identity.map_or_else(|| compact(json.as_bytes()), String::into_bytes);
+    hasher.update(&identity).update(&identity.len().to_le_bytes()).finalize()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_event_is_the_same_however_another_program_writes_its_json() {
+        let of = |json: &str| fingerprint("e", "T", "", json.as_bytes());
+        let stored = r#"{"a":{"x":"Zürich/","y":[1.50,100,null]},"b":true}"#;
+        assert_eq!(of(stored), of(r#" {"b":true, "\u0061":{"y":[1.5,1e2,null],"x":"Z\u00fcrich\/"}}"#));
+        for (part, other) in [
+            ("1.50,100", "100,1.50"),
+            ("100", "\"100\""),
+            ("1.50", "1.500000000000000001"),
+            ("true", "false"),
+            ("null", "[]"),
+        ] {
+            assert_ne!(of(stored), of(&stored.replace(part, other)), "{other}");
+        }
+        let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
+        assert_ne!(of(&deep), of(&deep.replace("[]", "[1]")));
+    }
 }

@@ -183,6 +183,8 @@ async fn story(
         rate: Some(args.rate),
         patience: PATIENCE,
         misfits: None,
+        text_mark: None,
+        earlier: None,
     };
     let entries = Entries::read(Input::json(source), options.batch, Invalid::Stop);
     let importing = import(&client, entries, &options, &mut tally, &mut ledger);

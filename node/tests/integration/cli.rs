@@ -5,6 +5,7 @@ mod chains;
 mod first_steps;
 mod foreign_files;
 mod imports;
+mod stuck;
 mod tables;
 mod version;
 

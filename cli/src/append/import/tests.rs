@@ -38,7 +38,7 @@ struct State {
 }
 
 #[derive(Default)]
-struct FakeCluster(Mutex<State>);
+pub struct FakeCluster(Mutex<State>);
 
 impl FakeCluster {
     fn failing(fates: impl IntoIterator<Item = Fate>) -> Self {
@@ -52,7 +52,11 @@ impl FakeCluster {
         self.0.lock().written.iter().map(|event| event.event_type.as_str()).collect()
     }
 
-    async fn import(&self, entries: Entries, options: &ImportOptions) -> (Tally, Result<(), CliError>) {
+    pub fn events(&self) -> Vec<EventToSave> {
+        self.0.lock().written.clone()
+    }
+
+    pub async fn import(&self, entries: Entries, options: &ImportOptions) -> (Tally, Result<(), CliError>) {
         let mut tally = Tally::default();
         let result = import(self, entries, options, &mut tally, &mut Acknowledged::default()).await;
         (tally, result)
@@ -88,6 +92,9 @@ impl Destination for FakeCluster {
             None => {
                 state.written.extend(request.events.clone());
                 state.marks.extend(request.tracking.clone().map(|mark| (mark.source.clone(), mark)));
+                if let Some(alias) = request.tracking_alias.clone() {
+                    state.marks.entry(alias.source.clone()).or_insert(alias);
+                }
                 state.by_key.insert(idempotency_key.clone(), request);
                 false
             }
@@ -152,6 +159,8 @@ fn options() -> ImportOptions {
         rate: None,
         patience: Duration::from_secs(60),
         misfits: None,
+        text_mark: None,
+        earlier: None,
     }
 }
 

@@ -2,7 +2,10 @@
 
 use clap::ValueEnum;
 
-use super::cell::{self, Ambiguity, Conventions, DecimalMark, OTHER_THOUSANDS};
+use super::{
+    cell::{self, Ambiguity, Conventions, DecimalMark, OTHER_THOUSANDS},
+    doubts::Reading,
+};
 
 /// Other letters may be a factor or a sign, as in `5 MIO` or `5 CR`.
 const CURRENCIES: &str = "USD EUR GBP JPY CHF CAD AUD NZD CNY HKD SGD INR KRW SEK NOK DKK PLN CZK HUF RON TRY BRL MXN ZAR \
@@ -55,6 +58,11 @@ impl<'t> Amount<'t> {
             || unit.parse().is_ok_and(is_currency_sign)
             || CURRENCIES.split(' ').any(|currency| currency == unit);
         is_known.then(|| Self { is_negative, digits: &text[before.len()..end], unit })
+    }
+
+    /// The decimal mark by which it is read, if that makes a difference.
+    pub fn decimal_mark(&self, decimal: Option<DecimalMark>) -> Option<Reading> {
+        cell::decimal_mark(self.digits, &self.json(decimal, Some(Percent::Points)).ok()??)
     }
 
     /// The number with every digit; nothing if the digits form none.

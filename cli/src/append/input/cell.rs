@@ -5,6 +5,8 @@ use std::net::Ipv4Addr;
 use clap::ValueEnum;
 use prost_types::Timestamp;
 
+use super::doubts::Reading;
+
 /// What stands between thousands besides point and comma.
 pub const OTHER_THOUSANDS: [char; 5] = [' ', '\u{a0}', '\u{202f}', '\'', '’'];
 
@@ -52,15 +54,37 @@ pub enum Ambiguity {
     Unit,
 }
 
-/// The JSON text of a cell that is neither empty nor padded.
-pub fn json(cell: &str, conventions: Conventions) -> Result<String, Ambiguity> {
+/// The JSON text of a cell that is neither empty nor padded, its kind, and the convention that it follows.
+pub fn read(cell: &str, conventions: Conventions) -> Result<(String, Reading, Option<Reading>), Ambiguity> {
     if let Some(boolean) = ["true", "false"].into_iter().find(|name| cell.eq_ignore_ascii_case(name)) {
-        return Ok(boolean.to_owned());
+        return Ok((boolean.to_owned(), Reading::Boolean, None));
     }
     if let Some(date) = date(cell, conventions.dates)? {
-        return Ok(super::line::string(&date));
+        let kind = if date == cell { Reading::IsoDate } else { Reading::Date };
+        return Ok((super::line::string(&date), kind, date_order(cell, conventions.dates)));
     }
-    Ok(number(cell, conventions)?.unwrap_or_else(|| super::line::string(cell)))
+    Ok(match number(cell, conventions)? {
+        Some(number) => {
+            let mark = decimal_mark(cell, &number);
+            (number, Reading::Number, mark)
+        }
+        None => (super::line::string(cell), Reading::Text, None),
+    })
+}
+
+/// The decimal mark by which `digits` became `number`, if that made a difference.
+pub fn decimal_mark(digits: &str, number: &str) -> Option<Reading> {
+    let last = digits.chars().rfind(|character| matches!(character, '.' | ','))?;
+    Some(if (last == '.') == number.contains('.') { Reading::Point } else { Reading::Comma })
+}
+
+/// The order in which [`date`] takes day and month from the start of `text`, if that makes a difference.
+pub fn date_order(text: &str, order: Option<DateOrder>) -> Option<Reading> {
+    let written = text.split([' ', 'T']).next()?;
+    let first = two_digits(written.split(['.', '/', '-']).next()?)?;
+    let read = date(written, order).ok()??;
+    let (month, day) = (two_digits(&read[5..7])?, two_digits(&read[8..])?);
+    (month != day).then_some(if first == day { Reading::DayFirst } else { Reading::MonthFirst })
 }
 
 pub fn number(cell: &str, conventions: Conventions) -> Result<Option<String>, Ambiguity> {
@@ -196,6 +220,10 @@ mod tests {
 
     const COMMAS: Conventions = Conventions { decimal: None, dates: None, has_semicolons: false };
     const SEMICOLONS: Conventions = Conventions { has_semicolons: true, ..COMMAS };
+
+    fn json(cell: &str, conventions: Conventions) -> Result<String, Ambiguity> {
+        read(cell, conventions).map(|(json, ..)| json)
+    }
 
     #[test]
     fn numbers_keep_every_digit_and_codes_stay_texts() {

@@ -11,12 +11,13 @@ use tidemark_proto::v1::EventToSave;
 use super::{
     Input, LineError,
     amount::{Amount, Percent},
-    cell::{Ambiguity, DateOrder, DecimalMark},
+    cell::{self, Ambiguity, DateOrder, DecimalMark},
+    doubts::{Cell, Readings},
     line::{self, string},
     members::{MEMBERS_MAX, Members, below, unquoted},
-    times::{self, Epoch},
+    times::{self, Epoch, Zone},
 };
-use crate::output::{event_lines::is_json, warn};
+use crate::output::event_lines::is_json;
 
 /// How values are written, and what they become.
 #[derive(Args, Clone, Debug, Default)]
@@ -40,6 +41,9 @@ pub struct ValueArgs {
     /// Keeps these columns exactly as they are written, without a warning. Cells of CSV become strings.
     #[arg(long, value_name = "COLUMN,…", value_delimiter = ',')]
     pub text: Vec<String>,
+    /// Reads each value of these columns by itself, so that numbers may stand beside text, or 1.5 beside 1,5.
+    #[arg(long, value_name = "COLUMN,…", value_delimiter = ',')]
+    pub mixed: Vec<String>,
     /// The character before decimals; needed for values such as 1,234.
     #[arg(long, value_name = "MARK", requires = "reads_numbers")]
     pub decimal: Option<DecimalMark>,
@@ -52,9 +56,10 @@ pub struct ValueArgs {
     /// What the numbers in the fields of --utc and --iso-date count.
     #[arg(long, value_name = "UNIT", requires = "converts_times")]
     pub epoch: Option<Epoch>,
-    /// The zone of the times in the fields of --utc that name none: UTC, or an offset such as +01:00.
-    #[arg(long, value_name = "OFFSET", requires = "utc", allow_hyphen_values = true, value_parser = times::zone)]
-    pub zone: Option<String>,
+    /// The zone of the times in the fields of --utc that name none: UTC, a name such as Europe/Berlin, or an offset
+    /// such as +01:00.
+    #[arg(long, value_name = "ZONE", requires = "utc", allow_hyphen_values = true, value_parser = times::zone)]
+    pub zone: Option<Zone>,
 }
 
 impl ValueArgs {
@@ -67,6 +72,11 @@ impl ValueArgs {
     /// Whether a flag says what becomes of this field.
     pub fn decides(&self, field: &str) -> bool {
         self.text.iter().any(|text| text == field) || self.targets().any(|(named, _)| named == field)
+    }
+
+    /// A title may contain commas, at which the flag was split.
+    pub fn is_mixed(&self, column: &str) -> bool {
+        !self.mixed.is_empty() && format!(",{},", self.mixed.join(",")).contains(&format!(",{column},"))
     }
 }
 
@@ -81,8 +91,14 @@ pub enum ValueError {
     NoDate,
     #[error("is not a time with a zone, such as 2026-03-01T11:30:00+02:00")]
     NoTime,
-    #[error("is not a time with a zone: give --zone UTC, or an offset such as --zone +01:00")]
+    #[error(
+        "is not a time with a zone: give --zone UTC, a name such as --zone Europe/Berlin, or an offset such as --zone +01:00"
+    )]
     NoZone,
+    #[error("occurs twice in that zone, because its clocks were set back: write the time with its offset")]
+    RepeatedTime,
+    #[error("does not occur in that zone, because its clocks were set forward: check --zone")]
+    SkippedTime,
     #[error(
         "is a number: give --epoch excel for a date serial of Excel, or --epoch s, ms, us or ns for Unix time"
     )]
@@ -102,8 +118,10 @@ enum Target {
 
 /// Converts the events of one input.
 pub struct Conversions<'a> {
-    args: &'a ValueArgs,
+    input: &'a Input,
     fields: BTreeMap<&'a str, Field>,
+    /// Has been shown the values that were converted.
+    pub readings: Readings<'a>,
 }
 
 struct Field {
@@ -126,7 +144,8 @@ impl<'a> Conversions<'a> {
             unit: None,
             has_warned: false,
         };
-        Self { args, fields: args.targets().map(|(name, target)| (name, field(target))).collect() }
+        let fields = args.targets().map(|(name, target)| (name, field(target))).collect();
+        Self { input, fields, readings: Readings::new(args) }
     }
 
     pub fn convert(&mut self, event: EventToSave) -> Result<EventToSave, LineError> {
@@ -170,7 +189,7 @@ impl<'a> Conversions<'a> {
     fn value(&mut self, path: &str, json: &str) -> Result<String, LineError> {
         let wrong = |why| LineError::Value { field: path.to_owned(), value: format!("{json:.60}"), why };
         match self.fields.get_mut(path).filter(|_| json != "null") {
-            Some(field) => field.convert(path, json, self.args).map_err(wrong),
+            Some(field) => field.convert(path, json, self.input, &mut self.readings).map_err(wrong),
             None if json.starts_with('{') => {
                 let members = line::deserialize(json.as_bytes()).map_err(LineError::without_column)?;
                 self.object(&format!("{path}."), members)
@@ -187,7 +206,7 @@ impl<'a> Conversions<'a> {
                 Target::Utc => "--utc",
             };
             let kind = if field.may_be_nested { "field" } else { "root field" };
-            warn(format!(
+            self.input.warn(format!(
                 "{flag} names {name:?}, but no event that was read has this {kind} in its data; --copy FIELD=COLUMN makes one"
             ));
         }
@@ -195,10 +214,19 @@ impl<'a> Conversions<'a> {
 }
 
 impl Field {
-    fn convert(&mut self, name: &str, json: &str, args: &ValueArgs) -> Result<String, ValueError> {
+    fn convert(
+        &mut self,
+        name: &str,
+        json: &str,
+        input: &Input,
+        readings: &mut Readings<'_>,
+    ) -> Result<String, ValueError> {
         self.is_seen = true;
-        let unquoted = unquoted(json);
+        let (args, unquoted) = (&input.values, unquoted(json));
         let text = unquoted.as_deref().unwrap_or(json);
+        let mut note = |reading: Option<_>| {
+            reading.into_iter().for_each(|reading| readings.note(Cell { column: name, text, reading }))
+        };
         let time = match self.target {
             Target::Number | Target::Date if text.trim().is_empty() => return Ok("null".to_owned()),
             Target::Number if json.parse::<f64>().is_ok() => {
@@ -207,17 +235,19 @@ impl Field {
             Target::Number => {
                 let amount = Amount::parse(text).ok_or(ValueError::NoNumber)?;
                 let number = amount.json(args.decimal, args.percent)?.ok_or(ValueError::NoNumber)?;
+                note(amount.decimal_mark(args.decimal));
                 return self.check_unit(amount.unit).map(|()| number);
             }
             Target::Date => times::iso_date(text, args)?,
             Target::Utc => times::utc(text, args)?,
         };
+        note(cell::date_order(text.trim(), args.dates));
         // A unit that is a thousand times too small turns any time of this century into one of 1970.
         if time.starts_with("1970-")
             && text.parse::<f64>().is_ok_and(|number| number != 0.0)
             && !std::mem::replace(&mut self.has_warned, true)
         {
-            warn(format!("{name}: {text:.60} becomes {time}: check --epoch"));
+            input.warn(format!("{name}: {text:.60} becomes {time}: check --epoch"));
         }
         Ok(string(&time))
     }

@@ -3,14 +3,15 @@
 use std::io::{self, BufRead, Read};
 
 use ::csv::{ByteRecord, ErrorKind, ReaderBuilder};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use serde_json::value::RawValue;
-use tidemark_proto::v1::EventToSave;
+use tidemark_proto::{is_json, v1::EventToSave};
 
 use super::{
     BYTE_ORDER_MARK, Input, LineError, MAX_LINE_BYTES, Record, Take, Unreadable,
-    cell::{self, Ambiguity, Conventions},
+    cell::{self, Ambiguity, Conventions, is_digits},
     counted::{Counted, Place},
+    doubts::{Cell, Doubt, Doubts, Reading},
     line::{Draft, Section, string},
     mapping::{Mapping, add_field},
     members::Members,
@@ -44,6 +45,20 @@ pub struct CsvArgs {
     /// The character between cells, or "tab" [default: the most frequent of , ; tab | in the header].
     #[arg(long, value_name = "CHARACTER", requires = "csv", value_parser = separator)]
     pub separator: Option<u8>,
+    /// Whether quotation marks enclose cells [default: double].
+    #[arg(long, value_name = "STYLE", requires = "csv")]
+    pub quoting: Option<Quoting>,
+    /// A column such as Content-Type is a field of data, because the check of the file has found it to be no label.
+    #[arg(skip)]
+    pub is_content_type_data: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Quoting {
+    /// As in RFC 4180: a cell may stand in quotes, and doubles those inside it
+    Double,
+    /// A quotation mark is text, as in most tab-separated exports
+    None,
 }
 
 fn separator(text: &str) -> Result<u8, &'static str> {
@@ -83,7 +98,7 @@ pub enum CsvError {
     Binary,
     #[error("the input ends before its header: check --header-line")]
     NoHeader,
-    #[error("a quote is not closed")]
+    #[error("a quote is not closed: close it, or give --quoting none if the file does not quote its cells")]
     OpenQuote,
     #[error("column {column}: {cell:?} {why}; or keep it as it is with --text {column:?}")]
     Ambiguous { column: String, cell: String, why: Ambiguity },
@@ -106,16 +121,21 @@ pub(super) fn read(
     // Empty lines in place of the title keep the numbers of the others.
     let head = io::BufReader::new(io::repeat(b'\n').take(title_lines)).chain(head.as_slice());
     // With this line end, only a quote that is not closed lets a row reach the end of the input.
-    let text = RowBounds::new(Counted::new(head.chain(text).chain(&b"\n"[..]), &place), separator);
-    let mut rows =
-        ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(text);
+    let (text, has_quotes) = (head.chain(text).chain(&b"\n"[..]), options.quoting != Some(Quoting::None));
+    let text = RowBounds::new(Counted::new(text, &place), separator, has_quotes);
+    let mut rows = ReaderBuilder::new()
+        .delimiter(separator)
+        .quoting(has_quotes)
+        .has_headers(false)
+        .flexible(true)
+        .from_reader(text);
     let (mut row, mut header) = (ByteRecord::new(), None::<Header<'_>>);
     let mut values = input.values.clone();
     // `--text` names titles, and suspicions are about fields.
     values
         .text
         .extend(input.values.text.iter().filter_map(|title| title.strip_prefix("data.")).map(str::to_owned));
-    let mut suspicions = Suspicions::new(&values);
+    let mut suspicions = Suspicions::new(&values, input.purpose);
     loop {
         match rows.read_byte_record(&mut row).map_err(::csv::Error::into_kind) {
             Ok(true) => {}
@@ -143,25 +163,44 @@ pub(super) fn read(
         }
         let cells = row.iter().map(str::from_utf8).collect::<Result<Vec<_>, _>>();
         let cells = cells.map_err(|_| Unreadable { line, reason: LineError::NotUtf8 })?;
-        let event = match &header {
-            Some(header) => {
-                suspicions.begin_row(line, &cells);
-                header.event(&cells).inspect(|event| suspicions.data(line, event))
-            }
-            None => {
-                let read = Header::read(&cells, input, separator);
-                header = Some(read.map_err(|reason| Unreadable { line, reason: reason.into() })?);
-                continue;
-            }
+        let columns = header.as_ref().map_or(0, |header| header.columns.len());
+        let of_quotes = if std::mem::take(&mut rows.get_mut().has_stray_quote) {
+            Some(Doubt::StrayQuote(place.line()))
+        } else {
+            (options.quoting.is_none() && has_quoted_rows(&cells, separator, columns))
+                .then(|| Doubt::QuotedRows(place.line()))
         };
-        let event = match event {
-            Err(reason) if reason.is_ambiguous() => return Err(Unreadable { line, reason }),
+        let Some(header) = &header else {
+            if let Some(doubt) = of_quotes.filter(|_| line > input.imported_lines) {
+                return Err(Unreadable { line, reason: Doubts(vec![(line, doubt)]).into() });
+            }
+            header = Some(
+                Header::read(&cells, input, separator)
+                    .map_err(|reason| Unreadable { line, reason: reason.into() })?,
+            );
+            continue;
+        };
+        suspicions.begin_row(line, &cells);
+        let mut read = Vec::new();
+        let event = match header.event(&cells, &mut read).inspect(|event| suspicions.data(line, event)) {
+            Err(reason) if reason.is_ambiguous() && of_quotes.is_none() => {
+                return Err(Unreadable { line, reason });
+            }
             event => event,
         };
-        if !take(Record { line, event, prefix: None }) {
+        let doubt = of_quotes.or_else(|| header.doubt(&cells, event.as_ref().ok()?));
+        if !take(Record { line, event, prefix: None, cells: &read, doubt }) {
             return Ok(());
         }
     }
+}
+
+/// Whether a row of several lines would be as many whole rows without its quotes. Prose has too many commas and semicolons to tell.
+fn has_quoted_rows(cells: &[&str], separator: u8, columns: usize) -> bool {
+    let count =
+        |sought: u8| cells.iter().flat_map(|cell| cell.bytes()).filter(|byte| *byte == sought).count();
+    let breaks = if matches!(separator, b'\t' | b'|') && columns > 1 { count(b'\n') } else { 0 };
+    breaks > 0 && cells.len() - 1 + count(separator) == (breaks + 1) * (columns - 1)
 }
 
 fn skip_line(text: &mut impl BufRead) -> io::Result<()> {
@@ -220,6 +259,8 @@ struct Column {
     /// As the header has it.
     title: String,
     is_text: bool,
+    /// A flag converts it, so its cells may be of several kinds.
+    is_converted: bool,
 }
 
 impl Column {
@@ -234,7 +275,10 @@ impl Column {
             .into_iter()
             .chain(JSON_FIELDS)
             .find(|field| *field == plain || (is_camel_case && field.replace('_', "") == plain))
-            .filter(|field| options.named_columns().all(|(_, taken, _)| taken != *field));
+            .filter(|field| options.named_columns().all(|(_, taken, _)| taken != *field))
+            .filter(|field| {
+                *field != "content_type" || !input.csv.as_ref().is_some_and(|csv| csv.is_content_type_data)
+            });
         let (section, name) = match (named.or(usual), title.split_once('.')) {
             (Some(field), _) => (Section::Event, field),
             (_, Some(("metadata", name))) => (Section::Metadata, name),
@@ -244,10 +288,17 @@ impl Column {
             _ => (Section::Data, title),
         };
         let is_text = input.values.text.iter().any(|text| text == title);
-        Self { section, name: name.to_owned(), title: title.to_owned(), is_text }
+        let is_converted = section == Section::Data && input.values.decides(name);
+        Self { section, name: name.to_owned(), title: title.to_owned(), is_text, is_converted }
     }
 
-    fn json(&self, cell: &str, conventions: Conventions) -> Result<String, CsvError> {
+    fn json<'c>(
+        &'c self,
+        written: &'c str,
+        conventions: Conventions,
+        read: &mut Vec<Cell<'c>>,
+    ) -> Result<String, CsvError> {
+        let cell = &written.replace("\r\n", "\n");
         let (column, trimmed) = (|| self.title.clone(), cell.trim());
         match self.section {
             _ if self.is_text => Ok(string(cell)),
@@ -257,9 +308,14 @@ impl Column {
                 Err(_) => Err(CsvError::NotJson { column: column(), cell: format!("{trimmed:.300}") }),
             },
             Section::Attributes => Ok(super::line::attribute_value(trimmed)),
-            Section::Data | Section::Metadata => cell::json(trimmed, conventions).map_err(|why| {
-                CsvError::Ambiguous { column: column(), cell: format!("{trimmed:.300}"), why }
-            }),
+            Section::Data | Section::Metadata => {
+                let ambiguous =
+                    |why| CsvError::Ambiguous { column: column(), cell: format!("{trimmed:.300}"), why };
+                let (json, kind, convention) = cell::read(trimmed, conventions).map_err(ambiguous)?;
+                let cell = |reading: Reading| Cell { column: &self.title, text: written.trim(), reading };
+                read.extend((!self.is_converted).then_some(kind).into_iter().chain(convention).map(cell));
+                Ok(json)
+            }
         }
     }
 }
@@ -311,7 +367,30 @@ impl<'a> Header<'a> {
         Ok(Self { columns, required_cells, options, copies, is_separator_given, conventions })
     }
 
-    fn event(&self, cells: &[&str]) -> Result<EventToSave, LineError> {
+    /// About a row whose event is valid.
+    fn doubt(&self, cells: &[&str], event: &EventToSave) -> Option<Doubt> {
+        let filled = |section, name: &str| {
+            let mut named = self
+                .columns
+                .iter()
+                .zip(cells)
+                .filter_map(|(column, cell)| Some((column.as_ref()?, cell.trim())));
+            named.find(|(column, cell)| column.section == section && column.name == name && !cell.is_empty())
+        };
+        if !is_json(&event.content_type)
+            && self.columns.iter().flatten().any(|column| column.section == Section::Data)
+            && filled(Section::Event, "data_base64").is_none()
+        {
+            let (column, label) = filled(Section::Event, "content_type")?;
+            return Some(Doubt::Label { column: column.title.clone(), label: format!("{label:.60}") });
+        }
+        let (column, key) = filled(Section::Data, "sort_key")?;
+        let is_position = key.len() == 39 && key.split('/').all(|part| part.len() == 19 && is_digits(part));
+        (is_position && !column.is_text && filled(Section::Event, "event_type").is_some())
+            .then_some(Doubt::OwnTable)
+    }
+
+    fn event<'c>(&'c self, cells: &[&'c str], read: &mut Vec<Cell<'c>>) -> Result<EventToSave, LineError> {
         let expected = self.required_cells;
         if cells.len() < expected {
             return Err(CsvError::Short { found: cells.len(), expected }.into());
@@ -324,7 +403,7 @@ impl<'a> Header<'a> {
             let column =
                 self.columns.get(index).and_then(Option::as_ref).ok_or(CsvError::Unnamed(index + 1))?;
             has_type |= column.section == Section::Event && column.name == "event_type";
-            let json = column.json(&cell.replace("\r\n", "\n"), self.conventions)?;
+            let json = column.json(cell, self.conventions, read)?;
             let copied = self.copies.iter().filter(|(_, source)| *source == index);
             copies.extend(copied.map(|(field, _)| (field, json.clone())));
             // Other columns become metadata beside its members.

@@ -84,7 +84,13 @@ fn read_lines(mut text: impl BufRead, objects: &mut Objects<'_>, take: Take<'_>)
             continue;
         }
         let prefix = Some(Prefix { lines: number, digest: hasher.finalize() });
-        if !take(Record { line: number, event: objects.event(number, event), prefix }) {
+        if !take(Record {
+            line: number,
+            event: objects.event(number, event),
+            prefix,
+            cells: &[],
+            doubt: None,
+        }) {
             break;
         }
     }
@@ -173,7 +179,7 @@ impl Values<'_, '_> {
         let line = self.place.finish(compact.is_some().then_some(json));
         let event =
             self.objects.event(line, compact.as_deref().unwrap_or(json)).map_err(LineError::without_column);
-        self.wants_more = (self.take)(Record { line, event, prefix: None });
+        self.wants_more = (self.take)(Record { line, event, prefix: None, cells: &[], doubt: None });
     }
 }
 

@@ -1,10 +1,14 @@
 //! Parses the JSON of one event, and puts such JSON together from fields.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    time::{Duration, SystemTime},
+};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use prost::Message;
+use prost_types::Timestamp;
 use serde::{
     Deserialize, Deserializer,
     de::{Error, IgnoredAny},
@@ -13,7 +17,7 @@ use serde_json::{error::Category, value::RawValue};
 use tidemark_proto::v1::{Attribute, EventToSave, attribute, event_to_save::Delivery};
 
 use super::{
-    CsvError, MAX_LINE_BYTES,
+    CsvError, Doubts, MAX_LINE_BYTES,
     conversions::ValueError,
     members::{MEMBERS_MAX, Members},
 };
@@ -21,6 +25,9 @@ use crate::arguments::query::{Expectation, TextError};
 
 /// Each condition takes many times its text in memory.
 const CONDITIONS_MAX: usize = 1 << 16;
+
+/// A node's clock may be this far ahead of ours.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(3_600);
 
 /// Why a line is not a valid event.
 #[derive(Debug, thiserror::Error)]
@@ -69,6 +76,19 @@ pub enum LineError {
     /// The header or a row of CSV.
     #[error(transparent)]
     Csv(#[from] CsvError),
+    /// The input is valid, but would probably become wrong events.
+    #[error(transparent)]
+    Doubtful(#[from] Doubts),
+    /// An earlier release has listed a scheduled event.
+    #[error(
+        "its date is in the future, but the event would happen at once: give it a deliver_at_ms, or remove its date"
+    )]
+    Unscheduled,
+    /// A listed event has a condition that means something else in a copy.
+    #[error(
+        "fire_if names a position in the boundary that listed this event: to append it to that boundary, remove its handle"
+    )]
+    ForeignPosition,
     /// A value cannot be converted as a flag asks.
     #[error("{field}: {value} {why}")]
     Value {
@@ -168,16 +188,26 @@ struct Line<'a> {
     _traceparent: Option<IgnoredAny>,
     #[serde(rename = "tracestate")]
     _tracestate: Option<IgnoredAny>,
-    #[serde(rename = "handle")]
-    _handle: Option<IgnoredAny>,
-    #[serde(rename = "position")]
-    _position: Option<IgnoredAny>,
+    handle: Option<IgnoredAny>,
+    position: Option<IgnoredAny>,
     #[serde(rename = "sort_key")]
     _sort_key: Option<IgnoredAny>,
     #[serde(rename = "write_id", alias = "writeId")]
     _write_id: Option<IgnoredAny>,
-    #[serde(rename = "date", alias = "dateCreated")]
-    _date: Option<IgnoredAny>,
+    #[serde(borrow, alias = "dateCreated")]
+    date: Option<&'a RawValue>,
+}
+
+impl Line<'_> {
+    /// Whether a command has printed it before its time.
+    fn is_upcoming(&self) -> bool {
+        let date = self
+            .position
+            .and(self.date)
+            .and_then(|date| date.get().trim_matches('"').parse::<Timestamp>().ok());
+        date.and_then(|date| SystemTime::try_from(date).ok())
+            .is_some_and(|date| date > SystemTime::now() + CLOCK_TOLERANCE)
+    }
 }
 
 fn conditions<'de, D: Deserializer<'de>>(parser: D) -> Result<Vec<String>, D::Error> {
@@ -223,6 +253,9 @@ pub(super) fn deserialize<'j, T: Deserialize<'j>>(line: &'j [u8]) -> Result<T, L
 pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
     let parsed: Line<'_> = deserialize(line)?;
     let data = data(&parsed)?;
+    if parsed.delay_ms.is_none() && parsed.deliver_at_ms.is_none() && parsed.is_upcoming() {
+        return Err(LineError::Unscheduled);
+    }
     // Each value gets a copy of its key, and a condition is multiplied out, so an event can be far larger than its line.
     let mut room = MAX_LINE_BYTES;
     let mut reserve =
@@ -248,6 +281,9 @@ pub fn parse(line: &[u8]) -> Result<EventToSave, LineError> {
     };
     let fire_if = parsed.fire_if.iter().map(|text| {
         let Expectation(fact) = text.parse()?;
+        if parsed.handle.is_some() && !text.starts_with("none:") {
+            return Err(LineError::ForeignPosition);
+        }
         reserve(fact.encoded_len()).map(|()| fact)
     });
     Ok(EventToSave {

@@ -7,12 +7,12 @@ use tidemark_proto::v1::EventToSave;
 use tidemark_state_machine::query::fields::STORE_PREFIX;
 
 use super::{
-    Input, LineError, foreign,
+    Input, LineError, Purpose, foreign,
     line::{self, string},
     members::{Members, unquoted},
     suspicions::Suspicions,
 };
-use crate::output::{event_lines::is_json, warn};
+use crate::output::event_lines::is_json;
 
 /// Events in a known format are not parsed otherwise, so only this many are inspected.
 const SAMPLED_EVENTS: u64 = 1_000;
@@ -81,6 +81,7 @@ pub fn add_field(event: &mut EventToSave, field: &str, json: &str) -> Result<(),
 
 /// Takes the objects of one input.
 pub struct Objects<'a> {
+    input: &'a Input,
     mapping: &'a Mapping,
     suspicions: Suspicions<'a>,
     events: u64,
@@ -91,15 +92,15 @@ pub struct Objects<'a> {
 
 impl<'a> Objects<'a> {
     pub fn new(input: &'a Input) -> Self {
-        let (mapping, suspicions) = (&input.mapping, Suspicions::new(&input.values));
+        let (mapping, suspicions) = (&input.mapping, Suspicions::new(&input.values, input.purpose));
         let unseen = mapping.copy.iter().map(|(_, column)| column.as_str()).collect();
-        Self { mapping, suspicions, events: 0, unseen, first_reserved: None }
+        Self { input, mapping, suspicions, events: 0, unseen, first_reserved: None }
     }
 
     pub fn event(&mut self, line: u64, json: &[u8]) -> Result<EventToSave, LineError> {
         let is_plain = self.mapping.is_plain();
         let known = (!is_plain).then(|| foreign::parse(json).map_err(|error| advised(error, json)));
-        let is_sampled = self.events < SAMPLED_EVENTS;
+        let is_sampled = self.events < SAMPLED_EVENTS && self.input.purpose == Purpose::Import;
         let known = match known.transpose()? {
             Some(event) if !is_sampled && self.mapping.copy.is_empty() => return Ok(event),
             known => known,
@@ -151,7 +152,7 @@ impl<'a> Objects<'a> {
             }
             None => {
                 if self.events == 0 {
-                    warn_of_envelope(object);
+                    warn_of_envelope(self.input, object);
                 }
                 (object.clone(), Members::default())
             }
@@ -169,10 +170,10 @@ impl<'a> Objects<'a> {
     pub fn warn(&self) {
         self.suspicions.warn();
         for column in self.unseen.iter().filter(|_| self.events > 0) {
-            warn(format!("--copy names {column:?}, but no object that was read has this field"));
+            self.input.warn(format!("--copy names {column:?}, but no object that was read has this field"));
         }
         if let Some(name) = &self.first_reserved {
-            warn(format!(
+            self.input.warn(format!(
                 "fields such as {name:?} become metadata, because names that begin with {STORE_PREFIX} are reserved in \
                  data; to query one, give --copy FIELD={name}"
             ));
@@ -204,12 +205,12 @@ fn merged(mut rest: Members<'_>) -> Members<'_> {
     rest
 }
 
-fn warn_of_envelope(object: &Members<'_>) {
+fn warn_of_envelope(input: &Input, object: &Members<'_>) {
     let list = list_advice(object);
     if object.0.len() == 1 && !list.is_empty() {
-        warn(format!("the whole object becomes one event{list}"));
+        input.warn(format!("the whole object becomes one event{list}"));
     } else if object.get("data").is_some_and(|json| json.starts_with('{')) {
-        warn("the whole object becomes data: to take only its field \"data\", give --data-column data");
+        input.warn("the whole object becomes data: to take only its field \"data\", give --data-column data");
     }
 }
 

@@ -3,8 +3,11 @@
 mod amount;
 mod cell;
 mod conversions;
+#[cfg(test)]
+mod copies;
 mod counted;
 mod csv;
+mod doubts;
 mod foreign;
 mod json;
 pub mod line;
@@ -25,12 +28,13 @@ use tidemark_proto::v1::EventToSave;
 pub use self::{
     conversions::{Conversions, ValueArgs},
     csv::{CsvArgs, CsvError},
+    doubts::{Doubt, Doubts},
     json::{Prefix, prefix},
     line::LineError,
     mapping::Mapping,
     source::Source,
 };
-use crate::exit::CliError;
+use crate::{exit::CliError, output};
 
 /// Longer lines cannot be events of any sensible configuration; a bound keeps a file that holds no events from filling
 /// the memory.
@@ -52,21 +56,40 @@ pub struct Input {
     pub mapping: Mapping,
     /// How its values are read and converted.
     pub values: ValueArgs,
+    /// Why it is read.
+    pub purpose: Purpose,
+    /// An earlier import has stored the events up to this line, so doubts about them stop nothing.
+    pub imported_lines: u64,
+}
+
+/// A file is read more than once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// To find all that would stop its import. The events get no digests.
+    Check,
+    /// To ask the cluster about its events.
+    Lookup,
+    /// To write or show its events. Only this prints warnings.
+    Import,
 }
 
 /// One event of the input, or what stands in its place.
 #[derive(Debug)]
-pub struct Record {
+pub struct Record<'a> {
     /// The line in which it begins, from 1.
     pub line: u64,
     /// An error here leaves the following records readable.
     pub event: Result<EventToSave, LineError>,
     /// The input up to and including this record, if that has a line of its own.
     pub prefix: Option<Prefix>,
+    /// How the cells of a row were read.
+    pub cells: &'a [doubts::Cell<'a>],
+    /// About a whole row.
+    pub doubt: Option<Doubt>,
 }
 
 /// Takes the next record, and says whether it wants more.
-pub type Take<'a> = &'a mut dyn FnMut(Record) -> bool;
+pub type Take<'a> = &'a mut dyn FnMut(Record<'_>) -> bool;
 
 /// The input cannot be read beyond this line.
 #[derive(Debug)]
@@ -84,6 +107,21 @@ impl Input {
             csv: None,
             mapping: Mapping::default(),
             values: ValueArgs::default(),
+            purpose: Purpose::Import,
+            imported_lines: 0,
+        }
+    }
+
+    /// The same input, read for another purpose.
+    #[must_use]
+    pub fn to(&self, purpose: Purpose) -> Self {
+        Self { purpose, ..self.clone() }
+    }
+
+    /// Prints a warning, unless the input is read again later.
+    pub fn warn(&self, text: impl AsRef<str>) {
+        if self.purpose == Purpose::Import {
+            output::warn(text);
         }
     }
 

@@ -1,4 +1,5 @@
-//! Refuses a row of CSV while it is read, before the parser has taken memory for all of its cells.
+//! Refuses a row of CSV while it is read, before the parser has taken memory for all of its cells. It also notices misplaced
+//! quotes, which the parser accepts.
 
 use std::io::{self, Read};
 
@@ -14,6 +15,9 @@ const CONTROL_CHARACTERS_MAX: usize = MAX_LINE_BYTES / 6;
 pub struct RowBounds<R> {
     text: R,
     separator: u8,
+    has_quotes: bool,
+    /// A cell had text after its closing quote, since the reader of rows last cleared this.
+    pub has_stray_quote: bool,
     state: State,
     separators: usize,
     control_characters: usize,
@@ -22,15 +26,27 @@ pub struct RowBounds<R> {
 /// Follows the parser, which does not tell how far it is within a row.
 #[derive(Clone, Copy)]
 enum State {
-    /// At the start of a cell, or after a closing quote.
+    /// At the start of a cell.
     MayQuote,
     Quoted,
+    /// After a quote that ends the cell, unless it is doubled.
+    Closed,
+    /// In the spaces after that.
+    Padded,
     Bare,
 }
 
 impl<R> RowBounds<R> {
-    pub fn new(text: R, separator: u8) -> Self {
-        Self { text, separator, state: State::MayQuote, separators: 0, control_characters: 0 }
+    pub fn new(text: R, separator: u8, has_quotes: bool) -> Self {
+        Self {
+            text,
+            separator,
+            has_quotes,
+            has_stray_quote: false,
+            state: State::MayQuote,
+            separators: 0,
+            control_characters: 0,
+        }
     }
 }
 
@@ -40,8 +56,9 @@ impl<R: Read> Read for RowBounds<R> {
         for &byte in &buffer[..length] {
             self.control_characters += usize::from(byte < b' ' && !byte.is_ascii_whitespace());
             self.state = match (self.state, byte) {
-                (State::Quoted, b'"') => State::MayQuote,
-                (State::Quoted, _) | (State::MayQuote, b'"') => State::Quoted,
+                (State::Quoted, b'"') => State::Closed,
+                (State::Quoted, _) => State::Quoted,
+                (State::MayQuote | State::Closed, b'"') if self.has_quotes => State::Quoted,
                 (_, b'\r' | b'\n') => {
                     (self.separators, self.control_characters) = (0, 0);
                     State::MayQuote
@@ -50,7 +67,11 @@ impl<R: Read> Read for RowBounds<R> {
                     self.separators += 1;
                     State::MayQuote
                 }
-                _ => State::Bare,
+                (State::Closed | State::Padded, b' ' | b'\t') => State::Padded,
+                (state, _) => {
+                    self.has_stray_quote |= matches!(state, State::Closed | State::Padded);
+                    State::Bare
+                }
             };
             if self.separators >= CELLS_MAX {
                 return Err(io::Error::other(CsvError::TooWide));

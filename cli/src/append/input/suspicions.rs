@@ -8,6 +8,7 @@ use serde_json::value::RawValue;
 use tidemark_proto::v1::EventToSave;
 
 use super::{
+    Purpose,
     amount::{Amount, is_currency_sign},
     cell::{self, is_digits},
     conversions::ValueArgs,
@@ -18,6 +19,10 @@ use super::{
 use crate::output::{counted, event_lines::is_json, note, warn};
 
 const TOTALS: [&str; 8] = ["total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt", "totale"];
+
+/// The last words in the names of codes, and words in the names of quantities.
+const CODES: &str = "id ids key ref reference code zip zipcode postcode postal postalcode plz pin no nr number sku ean gtin isbn phone account";
+const QUANTITIES: &str = "amount price cost total sum paid balance fee tax cents quantity qty count size weight age score rate duration";
 
 /// Each JSON object can bring new names.
 const NAMES_BYTES_MAX: usize = 1 << 18;
@@ -35,6 +40,7 @@ const SERIALS: std::ops::Range<f64> = 30_000.0..60_000.0;
 
 pub struct Suspicions<'a> {
     args: &'a ValueArgs,
+    is_wanted: bool,
     columns: BTreeMap<String, Values>,
     names_bytes: usize,
     line: u64,
@@ -52,9 +58,9 @@ struct Values {
     sum: f64,
     strings: u64,
     first_string: Option<String>,
-    /// The line of the last string, if no number came before it.
-    heading_line: Option<u64>,
     lookalikes: u64,
+    /// A string of digits begins with a zero, so the others are codes too.
+    has_codes: bool,
     first_lookalike: Option<(Lookalike, String)>,
 }
 
@@ -68,9 +74,10 @@ enum Lookalike {
 }
 
 impl<'a> Suspicions<'a> {
-    pub fn new(args: &'a ValueArgs) -> Self {
+    pub fn new(args: &'a ValueArgs, purpose: Purpose) -> Self {
         Self {
             args,
+            is_wanted: purpose == Purpose::Import,
             columns: BTreeMap::new(),
             names_bytes: 0,
             line: 0,
@@ -82,6 +89,9 @@ impl<'a> Suspicions<'a> {
     }
 
     pub fn begin_row(&mut self, line: u64, cells: &[&str]) {
+        if !self.is_wanted {
+            return;
+        }
         let first = cells.iter().map(|cell| cell.trim()).find(|cell| !cell.is_empty()).unwrap_or_default();
         let is_labelled = TOTALS.iter().any(|word| first.trim_end_matches(':').eq_ignore_ascii_case(word));
         self.labelled_rows += u64::from(is_labelled);
@@ -93,7 +103,7 @@ impl<'a> Suspicions<'a> {
     /// Inspects the fields of the event's data.
     pub fn data(&mut self, line: u64, event: &EventToSave) {
         self.line = line;
-        if is_json(&event.content_type) {
+        if self.is_wanted && is_json(&event.content_type) {
             self.object("", &event.data, 1);
         }
     }
@@ -141,7 +151,7 @@ impl<'a> Suspicions<'a> {
         let example = || format!("{json:.42} in line {}", self.line);
         values.strings += 1;
         values.first_string.get_or_insert_with(example);
-        values.heading_line = (self.is_table && values.numbers == 0).then_some(self.line);
+        values.has_codes |= json.starts_with("\"0") && json.len() > 3 && is_digits(json.trim_matches('"'));
         if json.len() <= LOOKALIKE_BYTES_MAX
             && json.bytes().any(|byte| byte.is_ascii_digit())
             && let Some(kind) = Lookalike::of(column, text().trim())
@@ -155,7 +165,10 @@ impl<'a> Suspicions<'a> {
     pub fn warn(&self) {
         let noun = if self.is_table { "column" } else { "field" };
         let warning = |(name, values): (&String, &Values)| {
-            Some(format!("{noun} {name:?} has {}", values.finding(name)?))
+            Some(format!(
+                "{noun} {name:?} has {}",
+                values.finding(name).filter(|_| !self.args.is_mixed(name))?
+            ))
         };
         let warnings: Vec<_> = self.columns.iter().filter_map(warning).collect();
         warnings.iter().take(WARNINGS_MAX).for_each(warn);
@@ -163,9 +176,7 @@ impl<'a> Suspicions<'a> {
             warn(format!("and {} more like these", warnings.len() - WARNINGS_MAX));
         }
         if !warnings.is_empty() {
-            note(
-                "converted values make other events: a boundary that already has this input would get it twice",
-            );
+            note("converted values make other events, so choose the flags before the import, with --dry-run");
         }
         if self.is_totals_row {
             warn(format!("line {} looks like a totals row, but is read as an event", self.line));
@@ -177,7 +188,7 @@ impl Values {
     fn finding(&self, name: &str) -> Option<String> {
         // In free text, a few are chance.
         if let Some((kind, example)) =
-            self.first_lookalike.as_ref().filter(|_| self.lookalikes * 10 >= self.strings)
+            self.first_lookalike.as_ref().filter(|_| self.lookalikes * 10 >= self.strings && !self.has_codes)
         {
             let (what, advice) = match kind {
                 Lookalike::Number => ("number", format!("convert with --number {name:?}")),
@@ -195,24 +206,33 @@ impl Values {
                 format!("numbers that look like Excel's date serials: convert with --iso-date {name:?} --epoch excel")
             });
         };
-        let title = self
-            .heading_line
-            .map(|line| format!("; if line {line} is the header below a title, give --header-line {line}"));
         (self.numbers >= self.strings).then(|| {
             format!(
-                "{} and {}, first {example}, which queries do not compare as a number{}",
+                "{} and {}, first {example}, which queries do not compare as a number",
                 counted(self.numbers, "number"),
                 counted(self.strings, "other value"),
-                title.unwrap_or_default()
             )
         })
     }
 }
 
+/// The flag that would convert this string of a column, if that is advisable.
+pub fn conversion_flag(column: &str, text: &str) -> Option<&'static str> {
+    match Lookalike::of(column, text)? {
+        Lookalike::Number => Some("--number"),
+        Lookalike::Date => Some("--iso-date"),
+        Lookalike::Quantity => None,
+    }
+}
+
 impl Lookalike {
     fn of(column: &str, text: &str) -> Option<Self> {
-        let is_code =
-            is_digits(text) && ((text.starts_with('0') && text != "0") || ends_with_word(column, "id"));
+        let is_named = |words: &str| words.split(' ').any(|word| has_word(column, word));
+        // Digits alone are as likely an id, unless the name says otherwise.
+        let is_code = match is_digits(text) {
+            true => (text.starts_with('0') && text != "0") || !is_named(QUANTITIES) || names_code(column),
+            false => names_code(column) && NamedDate::parse(text).is_none(),
+        };
         let is_phone = text.strip_prefix('+').is_some_and(|digits| digits.len() >= 8 && is_digits(digits));
         let is_iso_date = text
             .split_once('-')
@@ -233,6 +253,16 @@ impl Lookalike {
                 .then_some(Self::Quantity)
         }
     }
+}
+
+fn names_code(name: &str) -> bool {
+    let stem = name.trim_end_matches(|character: char| !character.is_alphabetic());
+    CODES.split(' ').any(|word| ends_with_word(stem, word))
+}
+
+fn has_word(name: &str, word: &str) -> bool {
+    let ends = name.match_indices(|character: char| !character.is_lowercase()).map(|(index, _)| index);
+    ends.chain([name.len()]).any(|end| ends_with_word(&name[..end], word))
 }
 
 /// `order_id` and `orderId` end with the word "id", but `paid` does not.

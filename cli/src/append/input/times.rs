@@ -1,6 +1,7 @@
 //! Converts dates and times to forms whose order as strings is their order in time.
 
 use clap::ValueEnum;
+use jiff::tz::{AmbiguousOffset, TimeZone};
 use prost_types::Timestamp;
 
 use super::{
@@ -38,25 +39,67 @@ pub enum Epoch {
     Excel1904,
 }
 
-/// The value of `--zone`, as RFC 3339 writes it.
-pub fn zone(text: &str) -> Result<String, &'static str> {
-    let zone = if text.eq_ignore_ascii_case("utc") { "Z" } else { text };
-    let is_valid =
-        zone.starts_with(['Z', '+', '-']) && with_zone(&format!("2000-01-01T00:00:00{zone}")).is_some();
-    is_valid.then(|| zone.to_owned()).ok_or("use UTC, or an offset such as +01:00")
+/// The value of `--zone`.
+#[derive(Clone, Debug)]
+pub enum Zone {
+    /// As RFC 3339 writes it.
+    Offset(String),
+    Named(TimeZone),
+}
+
+impl Zone {
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Offset(offset) => offset,
+            Self::Named(zone) => zone.iana_name().unwrap_or_default(),
+        }
+    }
+
+    /// `local` is what [`iso_date`] gives.
+    fn place(&self, local: &str) -> Result<String, ValueError> {
+        let is_day = !local.contains('T');
+        let (time, fraction) = local.split_at(local.find('.').unwrap_or(local.len()));
+        let zone = match self {
+            Self::Offset(offset) => {
+                return Ok(format!("{local}{}{offset}", if is_day { "T00:00:00" } else { "" }));
+            }
+            Self::Named(zone) => zone,
+        };
+        let found = zone.to_ambiguous_timestamp(time.parse().map_err(|_| ValueError::NoTime)?);
+        match found.offset() {
+            // A day has one beginning, even if the clocks change at midnight.
+            AmbiguousOffset::Fold { .. } if !is_day => Err(ValueError::RepeatedTime),
+            AmbiguousOffset::Gap { .. } if !is_day => Err(ValueError::SkippedTime),
+            _ => {
+                let instant = found.compatible().map_err(|_| ValueError::NoTime)?;
+                Ok(format!("{}{fraction}Z", instant.to_string().trim_end_matches('Z')))
+            }
+        }
+    }
+}
+
+pub fn zone(text: &str) -> Result<Zone, &'static str> {
+    let offset = if text.eq_ignore_ascii_case("utc") { "Z" } else { text };
+    if offset.starts_with(['Z', '+', '-']) && with_zone(&format!("2000-01-01T00:00:00{offset}")).is_some() {
+        return Ok(Zone::Offset(offset.to_owned()));
+    }
+    let named = TimeZone::get(text).ok().filter(|zone| !zone.is_unknown());
+    named.map(Zone::Named).ok_or("use UTC, a name such as Europe/Berlin, or an offset such as +01:00")
 }
 
 /// The time in UTC with nine decimals.
 pub fn utc(text: &str, args: &ValueArgs) -> Result<String, ValueError> {
+    let in_utc = ["UTC", "GMT", "utc"].into_iter().find_map(|name| text.trim_end().strip_suffix(name));
+    let (text, own_zone) = (in_utc.map_or(text, str::trim_end), in_utc.map(|_| Zone::Offset("Z".to_owned())));
     if let Some(time) = with_zone(text) {
         return Ok(time);
     }
-    let time = match (iso_date(text, args), &args.zone) {
+    let time = match (iso_date(text, args), own_zone.as_ref().or(args.zone.as_ref())) {
         (Err(ValueError::NoDate), _) => return Err(ValueError::NoTime),
         (Ok(unix_time), _) if unix_time.ends_with('Z') => unix_time,
         (Ok(_) | Err(ValueError::Ambiguous(_)), None) => return Err(ValueError::NoZone),
-        (Ok(time), Some(zone)) if time.contains('T') => time + zone,
-        (day, zone) => format!("{}T00:00:00{}", day?, zone.as_deref().unwrap_or_default()),
+        (Ok(local), Some(zone)) => zone.place(&local)?,
+        (Err(error), _) => return Err(error),
     };
     with_zone(&time).ok_or(ValueError::NoTime)
 }

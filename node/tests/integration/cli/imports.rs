@@ -181,3 +181,25 @@ async fn conditional_events_are_reported_with_their_handles() {
     assert_eq!(report["handles"], json!([{"line": 2, "handle": listed["handle"]}]));
     assert!(shell.ok(&["append", "shop"], &input).await.contains("event of line 2 has the handle"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_is_judged_by_the_node_before_its_first_event_and_remembered_by_its_text() {
+    let (_cluster, shell, directory) = shop().await;
+    let path = file(&directory, "f", &(lines("abc") + r#"{"event_type":"d","ttl_ms":0}"#));
+    let (code, said) = shell.fails(&["append", "shop", &path, "--batch=1"], "").await;
+    assert!(code == Some(1) && said.contains("f:4: ") && said.contains("ttl_ms"), "{said}");
+
+    let schema = file(&directory, "schema", r#"{"a":{"type":"object","properties":{"n":{"maximum":2}}}}"#);
+    shell.ok(&["type", "declare", "shop", &schema], "").await;
+    shell.ok(&["boundary", "change", "shop", "--schemas=enforce"], "").await;
+    let append = ["append", "shop", &path, "--batch=1", "--csv", "--type=a", "--dates=dmy"];
+    file(&directory, "f", "n,day\n1,01/02/2026\n2,\n3,\n");
+    assert!(shell.fails(&append, "").await.1.contains("f:4: "));
+    assert_eq!(stored(&shell).await, "");
+
+    file(&directory, "f", "n,day\n1,01/02/2026\n2,\n");
+    shell.ok(&append, "").await;
+    let said = shell.fails(&[&append[..6], &["--dates=mdy"]].concat(), "").await.1;
+    assert!(said.contains("imported before with other flags"), "{said}");
+    assert_eq!(stored(&shell).await, "aa");
+}

@@ -1,0 +1,146 @@
+//! Recognises a file by the text at its start, so that other flags cannot make a new import of it (ADR 061).
+//!
+//! The first save of an import also leaves a *text mark*. Its name stands for that text, and its value for the flags.
+//!
+//! **Invariant**: text marks are stored for good, so these digests never change. A test pins them.
+
+use std::io::Read;
+
+use futures::future::try_join_all;
+use tidemark_proto::v1::Tracking;
+
+use super::{
+    ImportOptions, Input,
+    destination::{Destination, patiently},
+    identity::{Chain, digest_of},
+};
+use crate::exit::CliError;
+
+/// A text mark covers this much of a file, or all of it.
+const LINES_MAX: usize = 64;
+const BYTES_MAX: u64 = 64 << 10;
+
+/// The value of a text mark has this many bits for the flags that give the event types, and below them as many for the others.
+const FLAG_BITS: u32 = 26;
+
+/// How an earlier import has read the same text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Earlier {
+    SameFlags,
+    /// Whoever names another type means other events.
+    OtherType,
+    OtherFlags,
+}
+
+/// The text mark that this import leaves, and what the longest one of an earlier import says.
+pub async fn look_up(
+    destination: &dyn Destination,
+    input: &Input,
+    options: &ImportOptions,
+) -> Result<(Option<Tracking>, Option<Earlier>), CliError> {
+    let mut text = Vec::new();
+    // The check of the file reports what is wrong with it, with the line.
+    let _ = input.source.open()?.take(BYTES_MAX).read_to_end(&mut text);
+    let (mut names, position) = (names(&text, input, options), flags(input));
+    let find = |name| async move {
+        patiently(options.patience, || destination.mark(&options.boundary, name)).await.0
+    };
+    let found =
+        try_join_all(names.iter().map(String::as_str).map(find)).await?.into_iter().flatten().next_back();
+    let earlier = found.map(|mark| match mark.position ^ position {
+        0 => Earlier::SameFlags,
+        difference if difference >> FLAG_BITS > 0 => Earlier::OtherType,
+        _ => Earlier::OtherFlags,
+    });
+    Ok((names.pop().map(|source| Tracking { source, position }), earlier))
+}
+
+/// One for each line, because the file may have been shorter.
+fn names(text: &[u8], input: &Input, options: &ImportOptions) -> Vec<String> {
+    // Each list of a file is an input of its own.
+    let list = input.mapping.list.as_deref().unwrap_or_default();
+    let mut chain = Chain::start(&options.scope).after([digest_of([&b"text"[..], list.as_bytes()])]);
+    // The zero is the other half of a line end in UTF-16.
+    let lines = text.split(|byte| matches!(byte, b'\n' | b'\r')).filter(|line| !matches!(line, [] | [0]));
+    let name = |line| {
+        let line = blake3::hash(line);
+        chain = chain.after([line]);
+        chain.mark_name(line, 0)
+    };
+    lines.take(LINES_MAX).map(name).collect()
+}
+
+/// Stands for the flags that change events. One that is not given adds nothing, so later releases can have more.
+fn flags(Input { encoding, csv, mapping, values, .. }: &Input) -> u64 {
+    fn text(value: Option<impl std::fmt::Debug>) -> String {
+        value.map(|value| format!("{value:?}")).unwrap_or_default()
+    }
+    let list =
+        |names: &[String]| itertools::sorted(names).map(|name| format!("{name:?}")).collect::<String>();
+    let bits = |flags: &[(&str, String)]| {
+        let given = flags.iter().filter(|(_, value)| !value.is_empty());
+        let digest = digest_of(given.flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]));
+        u64::from_be_bytes(*digest.as_bytes().first_chunk().expect("a hash has 32 bytes")) >> (64 - FLAG_BITS)
+    };
+    let of_types =
+        [("type", text(mapping.event_type.as_ref())), ("type-column", text(mapping.type_column.as_ref()))];
+    let csv = csv.as_ref();
+    let others = [
+        ("encoding", encoding.name().to_owned()),
+        ("header-line", text(csv.and_then(|csv| csv.header_line))),
+        ("separator", text(csv.and_then(|csv| csv.separator))),
+        ("quoting", text(csv.and_then(|csv| csv.quoting))),
+        ("id-column", text(mapping.id_column.as_ref())),
+        ("data-column", text(mapping.data_column.as_ref())),
+        ("copy", mapping.copy.iter().map(|copy| format!("{copy:?}")).collect()),
+        ("number", list(&values.number)),
+        ("iso-date", list(&values.iso_date)),
+        ("utc", list(&values.utc)),
+        ("text", list(&values.text)),
+        ("decimal", text(values.decimal)),
+        ("percent", text(values.percent)),
+        ("dates", text(values.dates)),
+        ("epoch", text(values.epoch)),
+        ("zone", text(values.zone.as_ref().map(|zone| zone.name()))),
+    ];
+    bits(&of_types) << FLAG_BITS | bits(&others)
+}
+
+/// The input without some of the flags that messages advise. Earlier releases left no text marks, so their imports are sought this way.
+pub fn with_fewer_flags(input: &Input) -> Vec<Input> {
+    let without = |is_dropped: &dyn Fn(&String) -> bool| {
+        let mut fewer = input.clone();
+        let values = &mut fewer.values;
+        for list in [&mut values.text, &mut values.number, &mut values.iso_date, &mut values.utc] {
+            list.retain(|name| !is_dropped(name));
+        }
+        fewer
+    };
+    let (values, mut unquoted, mut unmapped) = (&input.values, input.clone(), input.clone());
+    unquoted.csv.iter_mut().for_each(|csv| (csv.quoting, csv.header_line) = (None, None));
+    (unmapped.mapping.data_column, unmapped.mapping.copy) = (None, Vec::new());
+    let named = [&values.text, &values.number, &values.iso_date, &values.utc].into_iter().flatten();
+    let mut inputs = vec![without(&|_| true), unquoted, unmapped];
+    inputs.extend(named.map(|dropped| without(&|name| name == dropped)));
+    inputs.retain(|fewer| flags(fewer) != flags(input));
+    inputs
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::tests::args, *};
+
+    #[test]
+    fn text_marks_of_earlier_builds_are_found_again() {
+        let flags_of_all = "f --csv --type=T --header-line=1 --separator=; --quoting=none --id-column=i --data-column=d --copy=a=b \
+                            --number=n,m --iso-date=e --utc=u --text=t --decimal=comma --percent=points --dates=dmy --epoch=s \
+                            --zone=Europe/Berlin";
+        let args = args(&Vec::from_iter(flags_of_all.split(' '))).unwrap();
+        let names = |text: &[u8]| names(text, &args.input(), &args.options(0));
+        assert_eq!(
+            (names(b"a\r\n\r\n1").pop().unwrap().as_str(), flags(&args.input())),
+            ("append:8c2acf39de64c3be4816d13b55ec2b5f.0", 3_105_223_676_270_992)
+        );
+        assert_eq!(names(b"a\n1\n2\n")[..2], names(b"a\r\n\r\n1"));
+    }
+}
