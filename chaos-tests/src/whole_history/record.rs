@@ -132,6 +132,8 @@ pub(super) enum Handling {
     Done,
     Parked,
     Retried,
+    /// It keeps its attempt, and stays in the backlog.
+    Deferred,
 }
 
 /// An event type, under whichever name.

@@ -62,8 +62,8 @@ impl Readers {
 
     pub(super) fn deliver(&mut self, reader: Reader, id: Id, handling: Handling) {
         let own = self.of(reader);
-        if handling == Handling::Retried {
-            own.retried.insert(id);
+        if matches!(handling, Handling::Retried | Handling::Deferred) {
+            own.retried.extend((handling == Handling::Retried).then_some(id));
             return;
         }
         own.owed.remove(&id);

@@ -289,7 +289,8 @@ impl<S: Site> Shop<'_, S> {
             (true, true) => (Handling::Parked, Verdict::Park(v1::Park { reason })),
             (true, false) => {
                 let keeps_attempt = event.position.is_some_and(|at| at.prepare_position % 2 == 0);
-                (Handling::Retried, Verdict::Nack(v1::Nack { reason, keeps_attempt, ..Default::default() }))
+                let handling = if keeps_attempt { Handling::Deferred } else { Handling::Retried };
+                (handling, Verdict::Nack(v1::Nack { reason, keeps_attempt, ..Default::default() }))
             }
         }
     }
