@@ -11,6 +11,9 @@ const OUTAGE_FIRST_FAILURES: u32 = 3;
 /// It is also down if this many do, of which some have failed before: a second outage finds the events of the first.
 const OUTAGE_EVENTS: u32 = 20;
 
+/// The events may all be bad, and block the keys of all others. So each has only this many free failures that look like its own.
+const EXCUSES_MAX: u32 = 100;
+
 /// Twice the most that a group can have in flight. Other consumers settle events too, so not all entries are removed.
 const REMEMBERED_MAX: usize = 20_000;
 
@@ -53,8 +56,8 @@ pub struct Evidence {
     /// Events that have failed since the last success, and those among them that had not failed before.
     failing: u32,
     first_failures: u32,
-    /// The number of successes at the last failure of each event.
-    failed: BTreeMap<(i64, i64), u64>,
+    /// For each event, the number of successes at its last failure, and its failures that looked like its own.
+    failed: BTreeMap<(i64, i64), (u64, u32)>,
 }
 
 impl Evidence {
@@ -64,7 +67,9 @@ impl Evidence {
     }
 
     pub fn failed(&mut self, event: Position, failure: Failure) -> Blame {
-        let earlier = self.failed.insert(key(event), self.successes);
+        let (earlier, excuses) = self.failed.get(&key(event)).copied().unzip();
+        let excuses = excuses.unwrap_or(0).saturating_add((failure == Failure::LikelyOfEvent).into());
+        self.failed.insert(key(event), (self.successes, excuses));
         if self.failed.len() > REMEMBERED_MAX {
             self.failed.pop_first();
         }
@@ -78,7 +83,7 @@ impl Evidence {
             Failure::LikelyOfReceiver => {
                 !is_down && earlier.is_some_and(|successes| successes < self.successes)
             }
-            Failure::LikelyOfEvent => !is_down,
+            Failure::LikelyOfEvent => !is_down || excuses > EXCUSES_MAX,
             Failure::OfEvent => true,
         };
         Blame { is_of_event, is_first: earlier.is_none() }
@@ -104,6 +109,7 @@ mod tests {
             (500, "1212", "xxxx"),
             (500, "123123.123", "xx----.xxx"),
             (500, "123456789abcdefghijk.123456789abcdefghijk1", "xx------------------.xxxxxxxxxxxxxxxxxxx--"),
+            (500, &format!("12{}", "3".repeat(102)), &format!("xx{}xx", "-".repeat(100))),
             (401, "1234", "xx--"),
             (422, "12341", "xxxxx"),
         ] {

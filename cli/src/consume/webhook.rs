@@ -9,8 +9,13 @@ use reqwest::{
     Response, StatusCode,
     header::{CONTENT_TYPE, DATE, HeaderMap, RETRY_AFTER},
 };
-use tidemark_client::{NotDone, Work};
-use tidemark_proto::{causation::reference, v1::Nack, with_causes};
+use tidemark_client::{Client, NotDone, Work};
+use tidemark_proto::{
+    causation::reference,
+    v1::{Event, Nack},
+    with_causes,
+};
+use tidemark_state_machine::command::FEATURE_LEVEL_ALIASES;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{
@@ -38,14 +43,16 @@ pub struct Webhook {
     target: Watched,
     boundary: String,
     source: String,
+    client: Client,
     evidence: Mutex<Evidence>,
     paused_until: Mutex<Instant>,
 }
 
 impl Webhook {
     /// Nothing without `--post`.
-    pub fn new(args: PostArgs, boundary: &str) -> Result<Option<Self>, CliError> {
+    pub fn new(args: PostArgs, boundary: &str, client: &Client) -> Result<Option<Self>, CliError> {
         Ok(Watched::new(args)?.map(|target| Self {
+            client: client.clone(),
             boundary: boundary.to_owned(),
             source: target.args.source.clone().unwrap_or_else(|| format!("/tidemark/{boundary}")),
             target,
@@ -62,8 +69,9 @@ impl Webhook {
             _ = stopped.wait_for(Option::is_some) => return Err(NotDone::stop_worker()),
             paused = self.wait_out_pause() => paused,
         };
-        // The node decides whether it has expired: this machine's clock may differ.
-        if paused.is_some_and(|paused| paused > HELD_MAX || work.event.expires_at.is_some()) {
+        if let Some(paused) = paused
+            && self.may_be_outdated(&work.event, paused).await
+        {
             let reason = "the receiver had asked for a pause".to_owned();
             return Err(NotDone::nack(Nack {
                 delay_ms: Some(0),
@@ -109,6 +117,17 @@ impl Webhook {
         note(format!("{id}, attempt {}{counting}: {reason}", work.attempt));
         let delay_ms = delay.map(|delay| delay.as_millis() as u64);
         Err(NotDone::nack(Nack { delay_ms, reason, backs_off: true, keeps_attempt: !blame.is_of_event }))
+    }
+
+    /// Such an event goes back to the node, which decides by the cluster's clock whether it has expired.
+    async fn may_be_outdated(&self, event: &Event, paused: Duration) -> bool {
+        let expires_at = event.expires_at.and_then(|at| SystemTime::try_from(at).ok());
+        if expires_at.is_some_and(|at| at <= SystemTime::now()) {
+            return true;
+        }
+        // A node of an earlier release would count an attempt.
+        (paused > HELD_MAX || expires_at.is_some())
+            && self.client.cluster_info().await.is_ok_and(|info| info.feature_level >= FEATURE_LEVEL_ALIASES)
     }
 
     /// How long that took, if there was a pause.
