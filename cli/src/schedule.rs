@@ -235,7 +235,7 @@ async fn list(client: &Client, args: ListArgs, output: Output) -> Result<(), Cli
         (Some(next), Some(_)) => note(format!("more may match: go on with --from {next}")),
         (None, _) if listed > 0 => {}
         (None, None) if args.from.is_none() => note("nothing is scheduled"),
-        (None, _) => note(format!("no scheduled event matches; there are {all} in all")),
+        (None, _) => note(format!("no scheduled event matches, of {all} in all")),
     }
     Ok(())
 }

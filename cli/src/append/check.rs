@@ -1,13 +1,15 @@
 //! Reads a whole file before its first event is written, and settles how it is read (ADR 061).
 
 use indicatif::ProgressBar;
-use tidemark_proto::v1::SaveEventsRequest;
+use tidemark_proto::v1::{SaveEventsRequest, event_to_save::Delivery};
+use tidemark_raft::environment::{Clock, SystemClock};
 use tidemark_server::{api::validate, config::limits::Limits};
+use tidemark_state_machine::outcome::DELAY_MS_MAX;
 
 use super::{
     Entries, ImportOptions, Input, Invalid, LineError,
     destination::{Destination, patiently},
-    entries::MAX_BATCH_BYTES,
+    entries::{Entry, MAX_BATCH_BYTES},
     input::{Doubt, Purpose},
     origin::{self, Earlier},
     plan::Planner,
@@ -65,33 +67,54 @@ pub async fn run(
 }
 
 impl Check<'_> {
+    /// Where a file has two readings that no flag tells apart, its marks decide.
     async fn settle_reading(&self, input: &mut Input) -> Result<Scanned, CliError> {
+        if self.invalid == Invalid::Skip && !input.values.utc.is_empty() {
+            let mut former = input.clone();
+            former.values.refuses_utc_suffix = true;
+            let lines = self.imported_lines(&former, usize::MAX).await?;
+            input.values.refuses_utc_suffix =
+                lines > 0 && lines > self.imported_lines(input, usize::MAX).await?;
+        }
         let scanned = self.scan(input).await;
         let Err(CliError::Line { reason: LineError::Doubtful(doubts), .. }) = &scanned else {
             return scanned;
         };
-        let has_label = doubts.0.iter().any(|(_, doubt)| matches!(doubt, Doubt::Label { .. }));
         input.imported_lines = self.imported_lines(input, usize::MAX).await?;
-        if input.imported_lines == 0 {
-            let Some(csv) = input.csv.as_mut().filter(|csv| has_label && !csv.is_content_type_data) else {
-                return scanned;
-            };
-            csv.is_content_type_data = true;
-            return Box::pin(self.settle_reading(input)).await;
+        let mut other = input.clone();
+        other.csv.iter_mut().for_each(|csv| csv.is_content_type_data = true);
+        if doubts.0.iter().any(|(_, doubt)| matches!(doubt, Doubt::Label { .. }))
+            && let imported_lines = self.imported_lines(&other, usize::MAX).await?
+            && imported_lines >= input.imported_lines
+        {
+            *input = Input { imported_lines, ..other };
+        } else if input.imported_lines == 0 {
+            return scanned;
         }
-        self.scan(input).await.map_err(|error| {
-            error.advise(format!(
-                "the lines up to {} were imported before, so no flag may change them",
-                input.imported_lines
-            ))
+        self.scan(input).await.map_err(|error| match input.imported_lines {
+            0 => error,
+            lines => error.advise(format!(
+                "the lines up to {lines} were imported before, so neither they nor the header may change: if they would have to, \
+                 append the later rows from a file of their own"
+            )),
         })
     }
 
     async fn scan(&self, input: &Input) -> Result<Scanned, CliError> {
         let mut entries = Entries::read(input.to(Purpose::Check), CHUNK, self.invalid);
         let mut scanned = Scanned { events: 0, is_suspect: false };
+        let latest_ms = (SystemClock::default().wall_ms() + DELAY_MS_MAX).cast_signed();
         while let count @ 1.. = entries.peek(CHUNK, MAX_BATCH_BYTES).await?.len() {
-            let events = entries.take(count).into_iter().map(|entry| entry.event).collect();
+            let chunk = entries.take(count);
+            // Only apply knows the time, so a node does not notice this when it validates.
+            let is_too_late = |entry: &&Entry| matches!(entry.event.delivery, Some(Delivery::DeliverAtMs(at)) if at > latest_ms);
+            if let Some(Entry { line, .. }) = chunk.iter().find(is_too_late) {
+                let place = format!("{}:{line}", self.options.label);
+                return Err(CliError::Refused(format!(
+                    "{place}: deliver_at_ms is more than 100 years ahead: give it in milliseconds"
+                )));
+            }
+            let events = chunk.into_iter().map(|entry| entry.event).collect();
             let save =
                 SaveEventsRequest { boundary: self.options.boundary.clone(), events, ..Default::default() };
             scanned.is_suspect =
@@ -111,7 +134,8 @@ impl Check<'_> {
 
     async fn earlier(&self, input: &Input) -> Result<Option<Earlier>, CliError> {
         let earlier = self.options.earlier;
-        let others = if earlier.is_none() && self.options.text_mark.is_some() {
+        let others = if matches!(earlier, None | Some(Earlier::OtherType)) && self.options.text_mark.is_some()
+        {
             origin::with_fewer_flags(input)
         } else {
             Vec::new()
@@ -150,8 +174,14 @@ impl Check<'_> {
         if !validates && earlier != Some(Earlier::OtherFlags) {
             return Ok(());
         }
-        let options =
-            ImportOptions { misfits: validates.then_some(Invalid::Stop), earlier, ..options.clone() };
+        // A progress file knows nothing of flags.
+        let skip_lines = if earlier == Some(Earlier::OtherFlags) { 0 } else { options.skip_lines };
+        let options = ImportOptions {
+            misfits: validates.then_some(Invalid::Stop),
+            earlier,
+            skip_lines,
+            ..options.clone()
+        };
         let entries = Entries::read(input.to(Purpose::Lookup), options.batch, self.invalid);
         let mut planner = Planner::new(destination, &options, entries).rehearsing();
         self.bar.reset();

@@ -287,25 +287,28 @@ fn not_begun(error: CliError, output: Output) -> CliError {
 
 /// How an import that has ended early goes on.
 fn way_on(args: &AppendArgs, scope: &Scope, error: &CliError) -> String {
-    let is_of_input = error.code() == 1
-        && matches!(error, CliError::Line { .. } | CliError::EventRefused { .. } | CliError::Refused(_));
     let first = match error {
-        CliError::EventRefused { .. } if is_of_input && args.unordered => {
-            "later batches may be stored too, and would be written again if you change the input; "
+        _ if error.code() != 1 => "",
+        CliError::EventRefused { .. } if args.unordered => {
+            "later batches may be stored too, and a change of the input would write them again; "
         }
-        _ if is_of_input => {
-            "other flags or other lines before this one would write them again; after a correction, "
+        CliError::Line { reason: LineError::Doubtful(_), .. } => {
+            "any flag but --mixed may now write them again, so give that or correct the later lines; then "
+        }
+        CliError::Line { .. } | CliError::EventRefused { .. } | CliError::Refused(_) => {
+            "a flag that changes them would write them again, so correct only the later lines; then "
         }
         _ => "",
     };
+    let in_time = "within the boundary's idempotency retention";
     match scope {
-        Scope::Once(key) if args.key.is_none() => format!(
-            "{first}to continue without doubles within the boundary's idempotency retention, send the same input to: {}",
-            command_line::with_key(Some(key))
-        ),
-        Scope::Once(_) => format!(
-            "{first}run the same command again within the boundary's idempotency retention to continue"
-        ),
+        Scope::Once(key) if args.key.is_none() => {
+            format!(
+                "{first}to continue, {in_time}, send the same input to: {}",
+                command_line::with_key(Some(key))
+            )
+        }
+        Scope::Once(_) => format!("{first}run the same command again to continue, {in_time}"),
         Scope::Key(_) | Scope::Files => {
             format!("{first}run the same command again to continue; it writes nothing twice")
         }

@@ -13,12 +13,16 @@ use super::{
     ImportOptions, Input,
     destination::{Destination, patiently},
     identity::{Chain, digest_of},
+    input::{BYTE_ORDER_MARK, Mapping},
 };
 use crate::exit::CliError;
 
 /// A text mark covers this much of a file, or all of it.
 const LINES_MAX: usize = 64;
 const BYTES_MAX: u64 = 64 << 10;
+
+/// In a list on one line, this many bytes count as a line.
+const BLOCK_BYTES: usize = 256;
 
 /// The value of a text mark has this many bits for the flags that give the event types, and below them as many for the others.
 const FLAG_BITS: u32 = 26;
@@ -40,7 +44,7 @@ pub async fn look_up(
 ) -> Result<(Option<Tracking>, Option<Earlier>), CliError> {
     let mut text = Vec::new();
     // The check of the file reports what is wrong with it, with the line.
-    let _ = input.source.open()?.take(BYTES_MAX).read_to_end(&mut text);
+    let _ = input.source.open_text(encoding_rs::UTF_8)?.take(BYTES_MAX).read_to_end(&mut text);
     let (mut names, position) = (names(&text, input, options), flags(input));
     let find = |name| async move {
         patiently(options.patience, || destination.mark(&options.boundary, name)).await.0
@@ -60,14 +64,27 @@ fn names(text: &[u8], input: &Input, options: &ImportOptions) -> Vec<String> {
     // Each list of a file is an input of its own.
     let list = input.mapping.list.as_deref().unwrap_or_default();
     let mut chain = Chain::start(&options.scope).after([digest_of([&b"text"[..], list.as_bytes()])]);
-    // The zero is the other half of a line end in UTF-16.
-    let lines = text.split(|byte| matches!(byte, b'\n' | b'\r')).filter(|line| !matches!(line, [] | [0]));
+    let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
+    let mut lines = Vec::from_iter(
+        text.split(|byte| matches!(byte, b'\n' | b'\r')).filter_map(without_closing).take(LINES_MAX),
+    );
+    if let [only] = lines[..]
+        && only.len() >= BLOCK_BYTES
+        && (only.starts_with(b"[") || !list.is_empty())
+    {
+        lines = only.chunks_exact(BLOCK_BYTES).take(LINES_MAX).collect();
+    }
     let name = |line| {
         let line = blake3::hash(line);
         chain = chain.after([line]);
         chain.mark_name(line, 0)
     };
-    lines.take(LINES_MAX).map(name).collect()
+    lines.into_iter().map(name).collect()
+}
+
+/// Without what changes at the end of a list that grows; nothing if that is all.
+fn without_closing(line: &[u8]) -> Option<&[u8]> {
+    line.iter().rposition(|byte| !b",]} \t".contains(byte)).map(|last| &line[..=last])
 }
 
 /// Stands for the flags that change events. One that is not given adds nothing, so later releases can have more.
@@ -120,7 +137,9 @@ pub fn with_fewer_flags(input: &Input) -> Vec<Input> {
     unquoted.csv.iter_mut().for_each(|csv| (csv.quoting, csv.header_line) = (None, None));
     (unmapped.mapping.data_column, unmapped.mapping.copy) = (None, Vec::new());
     let named = [&values.text, &values.number, &values.iso_date, &values.utc].into_iter().flatten();
-    let mut inputs = vec![without(&|_| true), unquoted, unmapped];
+    let without_ids =
+        Input { mapping: Mapping { id_column: None, ..input.mapping.clone() }, ..input.clone() };
+    let mut inputs = vec![without(&|_| true), unquoted, unmapped, without_ids];
     inputs.extend(named.map(|dropped| without(&|name| name == dropped)));
     inputs.retain(|fewer| flags(fewer) != flags(input));
     inputs
@@ -141,6 +160,13 @@ mod tests {
             (names(b"a\r\n\r\n1").pop().unwrap().as_str(), flags(&args.input())),
             ("append:8c2acf39de64c3be4816d13b55ec2b5f.0", 3_105_223_676_270_992)
         );
-        assert_eq!(names(b"a\n1\n2\n")[..2], names(b"a\r\n\r\n1"));
+        let row = r#"{"n":1},"#;
+        for (file, grown) in [
+            ("a\r\n\r\n1".to_owned(), "\u{feff}a\n1\n2\n".to_owned()),
+            ("[\n {\n  \"n\": 1\n }\n]".to_owned(), "[\n {\n  \"n\": 1\n },\n {}\n]".to_owned()),
+            (format!("[{}{{}}]", row.repeat(40)), format!("[{}{{}}]", row.repeat(90))),
+        ] {
+            assert!(names(grown.as_bytes()).contains(names(file.as_bytes()).last().unwrap()), "{file}");
+        }
     }
 }

@@ -207,7 +207,7 @@ impl<'a> Planner<'a> {
             self.entries.peek(self.options.batch.min(MARKED_EVENTS_MAX), MAX_BATCH_BYTES).await?.len();
         let mut batch = batch_of(self.pass(events));
         let is_decided_by_ids = self.leave_out_stored(&mut batch).await?;
-        let may_repeat = !(is_growth || is_decided_by_ids) || batch.left_out.reused_ids != Lines::default();
+        let may_repeat = !is_growth || batch.left_out.reused_ids != Lines::default();
         if let Some(line) =
             batch.lines.first().filter(|_| may_repeat && self.options.earlier == Some(Earlier::OtherFlags))
         {

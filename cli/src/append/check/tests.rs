@@ -25,7 +25,7 @@ async fn import_as(
     let (mut input, mut options) = (args.input(), args.options(0));
     let importing = async {
         if is_earlier_release {
-            input.imported_lines = u64::MAX;
+            (input.imported_lines, input.values.refuses_utc_suffix) = (u64::MAX, true);
         } else {
             run(cluster, &mut input, &mut options, args.invalid()).await?;
         }
@@ -82,6 +82,9 @@ async fn other_mistakes_are_found_before_the_first_event_too() {
         ("a,b,c\n1,2,3\n1,2,3\n1,2,x\ny,z,3\n", "two readings: \"a\" in line 5, \"b\" in line 5"),
         ("Sales,Europe\nitem,n\na,1\n", "--header-line 2"),
         ("a\tb\nx\ty\nx\ty\nx\t\"Sale\nx\ty\nx\tdisk 5\"\n", "f:4: a quoted cell goes on to line 6"),
+        ("a\tb\rx\t\"Sale\r\rx\tdisk 5\"\r", "f:2: a quoted cell goes on to line 4"),
+        ("a,b,c,d\nx,y,z,\"Sale\nx,y,z,w\nx,y,z,disk 5\"\n", "f:2: a quoted cell goes on to line 4"),
+        ("deliver_at_ms\n1\n2\n1800000000000000\n", "f:4: deliver_at_ms is more than 100 years ahead"),
         ("a,b\n1,2\n1,2\n1,2\n1\n", "f:5: the row has 1 of 2 cells"),
         (&format!("sort_key,event_type,data\n{key},T,{{}}\n"), "copy them as lines of JSON"),
     ] {
@@ -120,6 +123,48 @@ async fn other_flags_never_write_a_file_twice() {
 }
 
 #[tokio::test]
+async fn neither_ids_nor_a_progress_file_nor_a_corrected_type_hide_other_flags() {
+    let text = "id,n\na,$1\nb,$2\nc,$3\n";
+    for (earlier, later) in
+        [(&["--type=T"][..], "--type=T --id-column=id"), (&["--type=U", "--type=T"], "--type=T --number=n")]
+    {
+        let cluster = FakeCluster::default();
+        for flags in earlier {
+            import(&cluster, text, flags).await.unwrap();
+        }
+        assert!(import(&cluster, text, later).await.unwrap_err().contains("with other flags"));
+        let (file, skip_lines) = (tempfile::NamedTempFile::new().unwrap(), 4);
+        std::fs::write(&file, format!("{text}d,$4\n")).unwrap();
+        let args = args(&Vec::from_iter(
+            [file.path().to_str().unwrap(), "--csv"].into_iter().chain(later.split(' ')),
+        ))
+        .unwrap();
+        assert!(
+            run(&cluster, &mut args.input(), &mut args.options(skip_lines), Invalid::Stop).await.is_err()
+        );
+    }
+}
+
+#[tokio::test]
+async fn times_that_an_earlier_release_has_skipped_do_not_make_a_new_import() {
+    let (text, flags) =
+        ("at\n2026-01-15 10:00:00 UTC\n2026-01-15T11:00:00Z\n", "--type=T --utc=at --skip-invalid");
+    for (is_earlier_release, events) in [(true, 1), (false, 2)] {
+        let cluster = FakeCluster::default();
+        import_as(is_earlier_release, &cluster, text.as_bytes(), &format!("--csv {flags}")).await.unwrap();
+        import(&cluster, text, flags).await.unwrap();
+        assert_eq!(cluster.events().len(), events);
+    }
+}
+
+#[tokio::test]
+async fn flags_name_a_title_with_a_comma() {
+    let cluster = FakeCluster::default();
+    import(&cluster, "a,b;c,d\n1;1\nx;x\n", "--type=T --separator=; --text=a,b --mixed=c,d").await.unwrap();
+    assert_eq!(data(&cluster), [r#"{"a,b":"1","c,d":1}"#, r#"{"a,b":"x","c,d":"x"}"#]);
+}
+
+#[tokio::test]
 async fn a_file_that_an_earlier_release_has_begun_goes_on() {
     for (begun, more, last) in [
         ("n\n1\nn/a\n2\n", "x\n", Ok(r#"{"n":"x"}"#)),
@@ -143,6 +188,11 @@ async fn a_file_that_an_earlier_release_has_begun_goes_on() {
 
 #[tokio::test]
 async fn a_content_type_labels_only_data_that_is_given_whole() {
+    let (late, text) = (FakeCluster::default(), "n,Content-Type\n1,\n2,\n3,text/html\n4,text/css\n");
+    for lines in [3, 4, 4, 5] {
+        import(&late, &String::from_iter(text.split_inclusive('\n').take(lines)), "--type=T").await.unwrap();
+        assert_eq!(late.events().len(), lines - 1);
+    }
     let cluster = FakeCluster::default();
     for _ in 0..2 {
         import(&cluster, "n,Content-Type\n1,application/json\n2,text/html\n", "--type=T").await.unwrap();

@@ -60,6 +60,9 @@ pub struct ValueArgs {
     /// such as +01:00.
     #[arg(long, value_name = "ZONE", requires = "utc", allow_hyphen_values = true, value_parser = times::zone)]
     pub zone: Option<Zone>,
+    /// Times that end with `UTC` are invalid, because an earlier release has left them out of this file.
+    #[arg(skip)]
+    pub refuses_utc_suffix: bool,
 }
 
 impl ValueArgs {
@@ -71,13 +74,17 @@ impl ValueArgs {
 
     /// Whether a flag says what becomes of this field.
     pub fn decides(&self, field: &str) -> bool {
-        self.text.iter().any(|text| text == field) || self.targets().any(|(named, _)| named == field)
+        lists(&self.text, field) || self.targets().any(|(named, _)| named == field)
     }
 
-    /// A title may contain commas, at which the flag was split.
     pub fn is_mixed(&self, column: &str) -> bool {
-        !self.mixed.is_empty() && format!(",{},", self.mixed.join(",")).contains(&format!(",{column},"))
+        lists(&self.mixed, column)
     }
+}
+
+/// Whether a flag names this column. A title may contain commas, at which the flag was split.
+pub fn lists(names: &[String], title: &str) -> bool {
+    names.windows(title.split(',').count()).any(|parts| parts.iter().eq(title.split(',')))
 }
 
 /// Why a value is not converted.

@@ -37,7 +37,11 @@ impl Place {
     pub fn finish<'a>(&self, parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
         self.event_line.set(None);
         self.event_bytes.set(0);
-        let breaks = parts.into_iter().flatten().filter(|byte| **byte == b'\n').count();
+        let ends_line = |part: &[u8], at: usize| {
+            part[at] == b'\n' || (part[at] == b'\r' && part.get(at + 1) != Some(&b'\n'))
+        };
+        let breaks: usize =
+            parts.into_iter().map(|part| (0..part.len()).filter(|at| ends_line(part, *at)).count()).sum();
         self.line().saturating_sub(breaks as u64).max(1)
     }
 }

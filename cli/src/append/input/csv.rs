@@ -10,6 +10,7 @@ use tidemark_proto::{is_json, v1::EventToSave};
 use super::{
     BYTE_ORDER_MARK, Input, LineError, MAX_LINE_BYTES, Record, Take, Unreadable,
     cell::{self, Ambiguity, Conventions, is_digits},
+    conversions::lists,
     counted::{Counted, Place},
     doubts::{Cell, Doubt, Doubts, Reading},
     line::{Draft, Section, string},
@@ -24,6 +25,9 @@ const SEPARATORS: [u8; 4] = [b'|', b'\t', b';', b','];
 
 /// The separator must show within this many bytes of the header.
 const SAMPLE_BYTES: usize = 1 << 20;
+
+/// Fewer commas or semicolons in a cell of several lines may look like rows by chance.
+const PROSE_SEPARATORS_MIN: usize = 6;
 
 const TITLE_ADVICE: &str = "if a title stands above the header, give --header-line LINE";
 
@@ -195,12 +199,17 @@ pub(super) fn read(
     }
 }
 
-/// Whether a row of several lines would be as many whole rows without its quotes. Prose has too many commas and semicolons to tell.
+/// Whether a row of several lines would be as many whole rows without its quotes.
 fn has_quoted_rows(cells: &[&str], separator: u8, columns: usize) -> bool {
-    let count =
-        |sought: u8| cells.iter().flat_map(|cell| cell.bytes()).filter(|byte| *byte == sought).count();
-    let breaks = if matches!(separator, b'\t' | b'|') && columns > 1 { count(b'\n') } else { 0 };
-    breaks > 0 && cells.len() - 1 + count(separator) == (breaks + 1) * (columns - 1)
+    if columns < 2 || !cells.iter().any(|cell| cell.contains(['\n', '\r'])) {
+        return false;
+    }
+    let (separator, is_prose) = (char::from(separator), matches!(separator, b',' | b';'));
+    let text = cells.join(separator.encode_utf8(&mut [0; 4]));
+    let mut lines = text.split(['\n', '\r']).filter(|line| !line.is_empty());
+    let quoted = (lines.clone().count().saturating_sub(1)) * (columns - 1);
+    quoted >= if is_prose { PROSE_SEPARATORS_MIN } else { 1 }
+        && lines.all(|line| line.matches(separator).count() == columns - 1)
 }
 
 fn skip_line(text: &mut impl BufRead) -> io::Result<()> {
@@ -287,7 +296,7 @@ impl Column {
             (_, Some(("data", name))) => (Section::Data, name),
             _ => (Section::Data, title),
         };
-        let is_text = input.values.text.iter().any(|text| text == title);
+        let is_text = lists(&input.values.text, title);
         let is_converted = section == Section::Data && input.values.decides(name);
         Self { section, name: name.to_owned(), title: title.to_owned(), is_text, is_converted }
     }
@@ -330,7 +339,12 @@ impl<'a> Header<'a> {
         let copies = copies.collect::<Result<_, CsvError>>()?;
         let named = options.named_columns().map(|(flag, _, named)| (flag, named));
         let named = named.filter(|(_, named)| index(named).is_none());
-        let texts = input.values.text.iter().filter(|text| titles.iter().all(|title| title.trim() != *text));
+        let listed = titles.iter().map(|title| title.trim()).filter(|title| lists(&input.values.text, title));
+        let texts = input
+            .values
+            .text
+            .iter()
+            .filter(|text| !listed.clone().flat_map(|title| title.split(',')).any(|part| part == *text));
         if let Some((flag, missing)) = named.chain(texts.map(|text| ("--text", text))).next() {
             return Err(CsvError::NoColumn(flag, missing.clone()));
         }

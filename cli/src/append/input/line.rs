@@ -27,7 +27,7 @@ use crate::arguments::query::{Expectation, TextError};
 const CONDITIONS_MAX: usize = 1 << 16;
 
 /// A node's clock may be this far ahead of ours.
-const CLOCK_TOLERANCE: Duration = Duration::from_secs(3_600);
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
 
 /// Why a line is not a valid event.
 #[derive(Debug, thiserror::Error)]
@@ -133,7 +133,8 @@ impl LineError {
     pub fn is_ambiguous(&self) -> bool {
         matches!(
             self,
-            Self::Csv(CsvError::Ambiguous { .. } | CsvError::OneColumn)
+            Self::Unscheduled
+                | Self::Csv(CsvError::Ambiguous { .. } | CsvError::OneColumn)
                 | Self::Value { why: ValueError::Ambiguous(_), .. }
         )
     }

@@ -41,7 +41,7 @@ use crate::{exit::CliError, output};
 const MAX_LINE_BYTES: usize = 64 << 20;
 
 /// Editors on Windows start UTF-8 files with these bytes.
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+pub const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// An input, and how to read it.
 #[derive(Clone, Debug)]

@@ -90,6 +90,7 @@ pub fn zone(text: &str) -> Result<Zone, &'static str> {
 /// The time in UTC with nine decimals.
 pub fn utc(text: &str, args: &ValueArgs) -> Result<String, ValueError> {
     let in_utc = ["UTC", "GMT", "utc"].into_iter().find_map(|name| text.trim_end().strip_suffix(name));
+    let in_utc = in_utc.filter(|_| !args.refuses_utc_suffix);
     let (text, own_zone) = (in_utc.map_or(text, str::trim_end), in_utc.map(|_| Zone::Offset("Z".to_owned())));
     if let Some(time) = with_zone(text) {
         return Ok(time);
