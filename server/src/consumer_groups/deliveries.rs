@@ -7,6 +7,7 @@
 mod advances;
 mod deferred;
 mod doubted;
+mod open;
 mod skipped;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +17,10 @@ use tidemark_state_machine::{
 };
 use tidemark_storage::Position;
 
-use self::skipped::Skipped;
+use self::{
+    open::{Open, State},
+    skipped::Skipped,
+};
 
 /// Tells consumers of one group apart.
 pub(super) type ConsumerId = u64;
@@ -33,65 +37,6 @@ const FULL_PAUSE_MS: u64 = 1_000;
 
 /// The most events, new or retried, that are offered to consumers at once.
 const OFFERED_MAX: usize = 256;
-
-/// Where an open event is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    /// It can be delivered, if its key lets it.
-    Ready,
-    /// It is delivered again at this time.
-    Waiting { until_ms: u64 },
-    /// A consumer has it until then.
-    Held { by: ConsumerId, until_ms: u64 },
-    /// The outcome of it is on its way into the log.
-    Settling { by: ConsumerId },
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Open {
-    /// Deliveries that failed.
-    attempts: u32,
-    /// Deliveries that failed, and used up no attempt.
-    deferrals: u32,
-    /// The state has a row that says that it waits.
-    has_row: bool,
-    key: Option<Key>,
-    state: State,
-    /// The consumer whose delivery of it last timed out.
-    missed_by: Option<ConsumerId>,
-    /// When to look whether it has expired.
-    check_at_ms: Option<u64>,
-    /// A consumer of an earlier leader may have it.
-    is_doubted: bool,
-}
-
-impl Open {
-    fn new(key: Option<Key>) -> Self {
-        Self {
-            attempts: 0,
-            deferrals: 0,
-            has_row: false,
-            key,
-            state: State::Ready,
-            missed_by: None,
-            check_at_ms: None,
-            is_doubted: false,
-        }
-    }
-
-    fn is_busy(&self) -> bool {
-        self.is_doubted || matches!(self.state, State::Held { .. } | State::Settling { .. })
-    }
-
-    /// It was not delivered yet, so it is not in flight.
-    fn is_new(&self) -> bool {
-        self.state == State::Ready && !self.has_failed()
-    }
-
-    fn has_failed(&self) -> bool {
-        self.has_row || self.deferrals > 0
-    }
-}
 
 /// The open events with one value of the field that orders the group.
 #[derive(Debug, Default)]

@@ -119,7 +119,8 @@ async fn append_is_validated_and_imports_and_restores_only_carry_the_schemas() {
     ok(&format!("{DECLARE}; tidemark boundary change wallet --schemas enforce")).await;
 
     ok(r#"printf '{"event_type":"Spent","data":{"amount":%s}}\n' 1 true null 4 >lines"#).await;
-    fails("tidemark append wallet lines", "lines:2: invalid events[1].data: Spent fits no schema").await;
+    fails("tidemark append wallet <lines", "stdin:2: invalid events[1].data: Spent fits no schema").await;
+    fails("tidemark append wallet lines", "lines:2: Spent fits no schema").await;
     fails("tidemark append wallet lines --dry-run", "lines:2: Spent fits no schema: /amount is not a number")
         .await;
     assert!(
