@@ -2,7 +2,7 @@
 //!
 //! **Invariant**: a doubt stops an import, and changes no event. So the marks of earlier imports still match.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, mem::discriminant};
 
 use super::{conversions::ValueArgs, suspicions::conversion_flag};
 
@@ -97,14 +97,6 @@ pub enum Doubt {
     OwnTable,
 }
 
-impl Doubt {
-    /// Whether it is about the same column as `other`, or has the same cause.
-    fn repeats(&self, other: &Self) -> bool {
-        !matches!(self, Self::Contradiction { .. })
-            && std::mem::discriminant(self) == std::mem::discriminant(other)
-    }
-}
-
 /// The first doubt of each column and of each other cause, with its line.
 #[derive(Debug, Default, thiserror::Error)]
 pub struct Doubts(pub Vec<(u64, Doubt)>);
@@ -112,7 +104,9 @@ pub struct Doubts(pub Vec<(u64, Doubt)>);
 impl Doubts {
     /// Says whether it is a new one.
     pub fn add(&mut self, line: u64, doubt: Doubt) -> bool {
-        let is_new = !self.0.iter().any(|(_, known)| doubt.repeats(known));
+        // `Readings` reports each column only once.
+        let is_new = matches!(doubt, Doubt::Contradiction { .. })
+            || self.0.iter().all(|(_, known)| discriminant(known) != discriminant(&doubt));
         self.0.extend(is_new.then_some((line, doubt)));
         is_new
     }

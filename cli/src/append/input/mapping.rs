@@ -82,7 +82,6 @@ pub fn add_field(event: &mut EventToSave, field: &str, json: &str) -> Result<(),
 /// Takes the objects of one input.
 pub struct Objects<'a> {
     input: &'a Input,
-    mapping: &'a Mapping,
     suspicions: Suspicions<'a>,
     events: u64,
     /// The columns of `--copy` that no object has had.
@@ -94,20 +93,20 @@ impl<'a> Objects<'a> {
     pub fn new(input: &'a Input) -> Self {
         let (mapping, suspicions) = (&input.mapping, Suspicions::new(&input.values, input.purpose));
         let unseen = mapping.copy.iter().map(|(_, column)| column.as_str()).collect();
-        Self { input, mapping, suspicions, events: 0, unseen, first_reserved: None }
+        Self { input, suspicions, events: 0, unseen, first_reserved: None }
     }
 
     pub fn event(&mut self, line: u64, json: &[u8]) -> Result<EventToSave, LineError> {
-        let is_plain = self.mapping.is_plain();
+        let is_plain = self.input.mapping.is_plain();
         let known = (!is_plain).then(|| foreign::parse(json).map_err(|error| advised(error, json)));
         let is_sampled = self.events < SAMPLED_EVENTS && self.input.purpose == Purpose::Import;
         let known = match known.transpose()? {
-            Some(event) if !is_sampled && self.mapping.copy.is_empty() => return Ok(event),
+            Some(event) if !is_sampled && self.input.mapping.copy.is_empty() => return Ok(event),
             known => known,
         };
         let object: Members<'_> = line::deserialize(json)?;
         let mut event = known.map_or_else(|| self.plain(&object), Ok)?;
-        for (field, column) in &self.mapping.copy {
+        for (field, column) in &self.input.mapping.copy {
             if let Some(value) = object.find(column) {
                 self.unseen.remove(column.as_str());
                 add_field(&mut event, field, value)?;
@@ -122,7 +121,7 @@ impl<'a> Objects<'a> {
     }
 
     fn plain(&mut self, object: &Members<'_>) -> Result<EventToSave, LineError> {
-        let mapping = self.mapping;
+        let mapping = &self.input.mapping;
         let missing = |flag, column: &str| {
             let fields = object.0.iter().take(10).map(|(name, _)| format!("{name:.40}"));
             let fields = fields.collect::<Vec<_>>().join(", ");
