@@ -48,6 +48,7 @@ const ERASURES_UNDONE: &str = "a restore undoes the erasures since its backup; i
 
 /// Runs the command.
 pub async fn run(args: RestoreArgs, output: Output) -> Result<(), CliError> {
+    crate::output::show_log();
     let config = || args.keys.load(args.config).map(|effective| effective.config);
     match (args.file, args.boundary) {
         (None, _) => archive::restore::run(args.from_archive, &config()?, output).await,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::Client;
+use tidemark_proto::text::event_lines::milliseconds;
 use tidemark_proto::v1::{
     CancelScheduledRequest, Event, GetScheduledOutcomeResponse, ListScheduledRequest, Position,
     get_scheduled_outcome_response::Outcome,
@@ -218,10 +219,8 @@ async fn list(client: &Client, args: ListArgs, output: Output) -> Result<(), Cli
         }
         (listed, count) = (listed + page.events.len() as u64, PAGE);
         // Otherwise steady appends could prolong the list for ever.
-        let order = |at: Position| (at.commit_position, at.prepare_position);
-        let last = *last.get_or_insert(page.last_position.map(order));
-        request.from_position =
-            page.next_position.filter(|next| last.is_none_or(|last| order(*next) <= last));
+        let last = *last.get_or_insert(page.last_position);
+        request.from_position = page.next_position.filter(|next| last.is_none_or(|last| *next <= last));
         if listed == args.limit || request.from_position.is_none() {
             break page.scheduled;
         }
@@ -266,6 +265,5 @@ fn row(event: &Event, now_ms: u64) -> [String; 6] {
 }
 
 fn due_ms(event: &Event) -> u64 {
-    let due = event.date_created.unwrap_or_default();
-    u64::try_from(due.seconds * 1_000 + i64::from(due.nanos / 1_000_000)).unwrap_or(0)
+    milliseconds(&event.date_created.unwrap_or_default()).try_into().unwrap_or(0)
 }

@@ -136,7 +136,15 @@ impl Client {
     /// # Errors
     /// The same as for [`get_events`](Self::get_events).
     pub async fn scrub(&self) -> Result<u64, Error> {
-        Ok(self.call(&v1::ScrubRequest {}).await?.scrub_id)
+        Ok(self.call(&v1::ScrubRequest::default()).await?.scrub_id)
+    }
+
+    /// As [`scrub`](Self::scrub), and every member copies all its rows. That also compresses old files.
+    ///
+    /// # Errors
+    /// As [`scrub`](Self::scrub), or the cluster is below feature level 29.
+    pub async fn scrub_fully(&self) -> Result<u64, Error> {
+        Ok(self.call(&v1::ScrubRequest { full: true }).await?.scrub_id)
     }
 
     /// Adds, promotes, removes or replaces a member of the cluster, or hands leadership over. A repeated change does no

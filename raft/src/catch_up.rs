@@ -112,8 +112,7 @@ impl Transfer {
     /// Wraps the parts of the snapshot. The log waits for the member only after it takes the first part; otherwise
     /// it would wait for ever for a member that is down.
     pub(crate) fn watch<T: Send + 'static>(&self, parts: Stream<T>) -> Stream<T> {
-        let (catch_ups, member, place) =
-            (Arc::clone(&self.catch_ups), self.member, Place::Receives { index: self.index });
+        let (catch_ups, member, place) = (Arc::clone(&self.catch_ups), self.member, self.place());
         let mut is_first = true;
         let note = move |_: &T| {
             if std::mem::take(&mut is_first) {
@@ -121,6 +120,15 @@ impl Transfer {
             }
         };
         parts.inspect(note).boxed()
+    }
+
+    /// The member has agreed to a checkpoint, so the log waits for it from now on.
+    pub(crate) fn agree(&self) {
+        self.catch_ups.places.lock().insert(self.member, self.place());
+    }
+
+    fn place(&self) -> Place {
+        Place::Receives { index: self.index }
     }
 
     /// The member has it, and goes on with the log.
@@ -133,7 +141,7 @@ impl Transfer {
 impl Drop for Transfer {
     fn drop(&mut self) {
         let mut places = self.catch_ups.places.lock();
-        if places.get(&self.member) == Some(&Place::Receives { index: self.index }) {
+        if places.get(&self.member) == Some(&self.place()) {
             places.remove(&self.member);
         }
     }

@@ -3,10 +3,12 @@
 //! `kv/CURRENT` names the directory in use (`db-1`, `db-2`, …). A received snapshot or a scrub's copy is built in the next
 //! directory; the switch is an atomic rename of the pointer file, so a crash leaves the old or the new state.
 
+mod checkpoints;
 mod reporting;
 mod state_rows;
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -19,8 +21,10 @@ use tidemark_storage::{
 };
 use tokio::sync::watch;
 
-use self::reporting::ReportingDb;
+pub(crate) use self::checkpoints::Outgoing;
+use self::{checkpoints::OUTGOING, reporting::ReportingDb};
 use crate::{
+    Operations,
     error::StartError,
     files,
     vfs::{self, Vfs},
@@ -40,6 +44,9 @@ pub struct Databases {
     dir: PathBuf,
     current: ArcSwap<Opened>,
     destroying: Mutex<()>,
+    /// The checkpoints that are being sent, each with the number of its database.
+    outgoing: Mutex<BTreeMap<u64, u64>>,
+    pub(crate) operations: Operations,
     /// The first disk failure or damage found in the current database or in its successor.
     fault: watch::Sender<Option<String>>,
 }
@@ -75,10 +82,12 @@ impl Databases {
         for neighbour in [number.checked_sub(1), number.checked_add(1)].into_iter().flatten() {
             engine.destroy(&directory(dir, neighbour)).map_err(database)?;
         }
+        engine.destroy(&dir.join(OUTGOING)).map_err(database)?;
         let fault = watch::Sender::new(None);
         let db = Arc::new(ReportingDb::new(opened, fault.clone()));
         let current = ArcSwap::from_pointee(Opened { number, db });
-        Ok(Self { engine, vfs, dir: dir.to_owned(), current, fault, destroying: Mutex::default() })
+        let (destroying, outgoing, operations) = Default::default();
+        Ok(Self { engine, vfs, dir: dir.to_owned(), current, fault, destroying, outgoing, operations })
     }
 
     /// The database in use. Readers take a snapshot of it and let go.
@@ -103,11 +112,25 @@ impl Databases {
 
     /// An empty database beside the current one; there is one at a time.
     pub(crate) fn create_fresh(&self) -> Result<Fresh, Error> {
-        let number = self.current.load().number + 1;
-        let dir = directory(&self.dir, number);
-        let created = self.destroy_fresh().and_then(|()| self.engine.create(&dir));
-        let db = created.inspect_err(|error| reporting::report(error, &self.fault))?;
-        Ok(Fresh { number, db: Arc::new(ReportingDb::new(db, self.fault.clone())) })
+        let created = self.destroy_fresh().and_then(|()| self.engine.create(&self.fresh_dir()));
+        Ok(self.adopt(created.inspect_err(|error| self.report(error))?))
+    }
+
+    pub(crate) fn fresh_dir(&self) -> PathBuf {
+        directory(&self.dir, self.current.load().number + 1)
+    }
+
+    /// From now on, the failures of the database in the fresh directory are reported.
+    pub(crate) fn adopt(&self, db: Arc<dyn Db>) -> Fresh {
+        Fresh {
+            number: self.current.load().number + 1,
+            db: Arc::new(ReportingDb::new(db, self.fault.clone())),
+        }
+    }
+
+    /// Stops the replica if the disk or the data has failed.
+    pub(crate) fn report(&self, error: &Error) {
+        reporting::report(error, &self.fault);
     }
 
     /// Makes `fresh`, which must be flushed, the current database. Returns the old one.
@@ -122,7 +145,8 @@ impl Databases {
         Ok(old.db.clone())
     }
 
-    /// Removes the files of all replaced databases. One that still has a reader stays; returns whether none did.
+    /// Removes the files of all replaced databases. One that still has a reader stays, as does its checkpoint that is being sent;
+    /// returns whether none did.
     pub(crate) fn destroy_replaced(&self) -> Result<bool, Error> {
         let _one_at_a_time = self.destroying.lock();
         let mut are_gone = true;
@@ -132,7 +156,8 @@ impl Databases {
                 destroyed => destroyed?,
             }
         }
-        Ok(are_gone)
+        let current = self.current.load().number;
+        Ok(are_gone && self.outgoing.lock().values().all(|number| *number == current))
     }
 
     /// Removes the files of a fresh database that was given up. After a failed switch it may be the current one on disk, and stays.
@@ -140,7 +165,7 @@ impl Databases {
         if self.fault.borrow().is_some() {
             return Ok(());
         }
-        self.engine.destroy(&directory(&self.dir, self.current.load().number + 1))
+        self.engine.destroy(&self.fresh_dir())
     }
 }
 

@@ -360,7 +360,9 @@ fn assemble<RT: AsyncRuntime>(
         identity.cluster_id,
         options.group_id,
         replica.progress.subscribe(),
+        Arc::clone(&contacts.space),
     ));
+    environment.executor.spawn(receiver.discard_unneeded(environment.clone(), replica.log.clone()).boxed());
     let peer = Service::<RT> {
         raft: raft.clone(),
         environment: environment.clone(),

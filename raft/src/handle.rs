@@ -305,6 +305,16 @@ impl Handle {
         Encoder::new(view, boundary, identity, *group_id, taken_at_ms, snapshot.block_bytes)
     }
 
+    /// The long operations of this member.
+    pub fn operations(&self) -> &crate::Operations {
+        &self.inner.replica.databases.operations
+    }
+
+    /// While this member refuses a snapshot for lack of disk space, the room that it needs.
+    pub fn snapshot_needs_bytes(&self) -> Option<u64> {
+        self.inner.receiver.needed_bytes()
+    }
+
     /// How fast a copy of the state may leave this member, beginning now.
     pub fn copy_pace(&self) -> RateLimit {
         RateLimit::new(self.inner.snapshot.bytes_per_second)

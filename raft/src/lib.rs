@@ -49,7 +49,10 @@ pub use machine::Commit;
 pub use machine::Digests;
 pub use members::MemberChange;
 pub use openraft_rt_tokio::TokioRuntime;
-pub use progress::Progress;
+pub use progress::{
+    Progress,
+    operations::{Operation, Operations},
+};
 
 #[doc(hidden)]
 pub use ForceNewReport as Forced;

@@ -87,6 +87,14 @@ pub trait Peer: Send + Sync + 'static {
         request: peer::TransferLeaderRequest,
     ) -> Result<peer::TransferLeaderResponse, PeerError>;
 
+    /// Asks whether the member takes a snapshot as files.
+    async fn offer_files(
+        &self,
+        _request: peer::OfferFilesRequest,
+    ) -> Result<peer::OfferFilesResponse, PeerError> {
+        Ok(peer::OfferFilesResponse::default())
+    }
+
     /// Sends a whole snapshot and waits until it is installed.
     async fn install_snapshot(
         &self,

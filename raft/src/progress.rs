@@ -1,5 +1,7 @@
 //! How far a replica has applied the log. Apply publishes it; snapshots, reads and duties watch it.
 
+pub(crate) mod operations;
+
 use tidemark_state_machine::schedule::NextMoments;
 
 use crate::types::LogId;

@@ -3,10 +3,12 @@
 //! **Invariant**: the copy replaces the database only when it has the same rows and is on stable storage. The scrub
 //! is recorded last, so after a crash at any step it begins again.
 
+pub(crate) mod in_place;
+
 use std::{sync::Arc, time::Duration};
 
 use tidemark_state_machine::{
-    Fault,
+    Fault, counters,
     scrub::{Scrubs, has_leftovers},
     seeded,
 };
@@ -33,6 +35,8 @@ const LAGGING_BYTES: usize = 16 << 20;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+const COPIES: &str = "copies its database";
+
 /// Why a scrub has to begin again. The texts continue "node 2 …".
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -43,6 +47,9 @@ pub enum ScrubError {
     /// The disk has no room for a second database.
     #[error("waits for disk space: a second database needs {0} bytes beyond limits.min_free_bytes")]
     NoRoom(u64),
+    /// The disk has no room for the next files.
+    #[error("waits for disk space: rewriting its next files needs {0} free bytes")]
+    NoRoomToRewrite(u64),
     /// A snapshot has arrived, or the disk is nearly full.
     #[error("was interrupted by a snapshot or by a lack of disk space, and begins again")]
     Interrupted,
@@ -78,13 +85,21 @@ impl Handle {
     pub async fn check_scrub(&self) -> Result<()> {
         let found = self.on_disk(|replica| {
             let db = replica.databases.current();
-            Ok((has_leftovers(&*db.snapshot()?)?, db.disk_bytes()?))
+            Ok((has_leftovers(&*db.snapshot()?)?, in_place::rewritable(&*db)?.is_some()))
         });
         match found.await? {
             (true, _) => Err(ScrubError::Leftovers),
-            (false, bytes) if bytes > self.space().room_bytes() => Err(ScrubError::NoRoom(bytes)),
-            (false, _) => Ok(()),
+            (false, true) if self.space().is_low() => {
+                Err(ScrubError::NoRoomToRewrite(self.space().own().map_or(0, |disk| disk.min_free_bytes)))
+            }
+            (false, true) => Ok(()),
+            (false, false) => self.check_room_for_copy().await,
         }
+    }
+
+    async fn check_room_for_copy(&self) -> Result<()> {
+        let bytes = self.on_disk(|replica| Ok(replica.databases.current().disk_bytes()?)).await?;
+        if bytes > self.space().room_bytes() { Err(ScrubError::NoRoom(bytes)) } else { Ok(()) }
     }
 
     /// Does the requested scrub on this member. `report` is told of each step.
@@ -103,8 +118,15 @@ impl Handle {
     /// [`ScrubError`].
     pub async fn begin_scrub(&self, report: &(dyn Fn(&str) + Sync)) -> Result<CopiedScrub> {
         let (turn, is_overtaken) = self.inner.receiver.lend_turn().ok_or(ScrubError::Interrupted)?;
-        let replaced =
-            self.replace_database(report, &|| is_overtaken.is_cancelled() || self.space().is_low()).await;
+        let must_stop = || is_overtaken.is_cancelled() || self.space().is_low();
+        let replaced = async {
+            self.on_disk(|replica| Ok(replica.databases.destroy_incoming()?)).await?;
+            match self.rewrite_database(report, &must_stop).await? {
+                Some(rewritten) => Ok(rewritten),
+                None => self.replace_database(report, &must_stop).await,
+            }
+        };
+        let replaced = replaced.await;
         if replaced.is_err() {
             self.on_disk(|replica| Ok(replica.databases.destroy_fresh()?)).await?;
         }
@@ -165,19 +187,21 @@ impl Handle {
         report: &(dyn Fn(&str) + Sync),
         must_stop: &(dyn Fn() -> bool + Sync),
     ) -> Result<(u64, u64)> {
-        report("copies its database");
+        report(COPIES);
         let begun = self.on_disk(|replica| {
             let view = replica.databases.current().snapshot()?;
-            let id = Scrubs::read(&*view)?.wanted;
-            (!has_leftovers(&*view)?).then(|| Ok((Replacement::begin(replica)?, id))).transpose()
+            let (id, events) = (Scrubs::read(&*view)?.wanted, counters::total(&*view)?.events);
+            (!has_leftovers(&*view)?).then(|| Ok((Replacement::begin(replica)?, id, events))).transpose()
         });
-        let (mut copy, id) = begun.await?.ok_or(ScrubError::Leftovers)?;
+        let (mut copy, id, events) = begun.await?.ok_or(ScrubError::Leftovers)?;
+        let operation = self.operations().begin(COPIES, events);
         let segment = self.log().roll().await?;
         let (mut pace, mut last) = (self.copy_pace(), Step::default());
         let step_bytes = self.inner.snapshot.block_bytes / STEPS_PER_BLOCK;
         while !copy.has_all_rows() {
             let began = Instant::now();
             (copy, last) = self.step(copy, last, must_stop(), move |copy| copy.step(step_bytes)).await?;
+            operation.add(last.copied_events);
             if (1..LAGGING_BYTES).contains(&last.backlog_bytes) {
                 sleep(REST_MAX.min(began.elapsed() * REST_FACTOR)).await;
             }

@@ -23,18 +23,14 @@ if [ ! -x "$program" ]; then
     flock 9
 fi
 if [ ! -x "$program" ]; then
-    version() { sed -n '/^name = "librocksdb-sys"$/{n;s/^version = "\(.*\)"$/\1/p}'; }
-    if [ "$(git -C "$here" show "$commit:Cargo.lock" | version)" != "$(version <"$here/Cargo.lock")" ]; then
-        echo "$1 links another version of RocksDB: build it in a clone of its own, with its make release" >&2
-        exit 1
-    fi
     echo "building the program of $1 once for this machine (about $minutes CPU-minutes) into ${program%/*}" >&2
     source="$programs/$commit/source"
     rm -rf "$source"
     mkdir -p "$source"
     # With the times of the commit, cargo would take the crates of the commit that was built before.
     git -C "$here" archive "$commit" | tar -x --touch -C "$source"
-    library=$("$here/scripts/setup/rocksdb-lib.sh")
+    # The commit links only the compressors that it knows, so it needs its own library.
+    library=$("$(find "$source/scripts" -name rocksdb-lib.sh -not -path '*/tests/*')")
     features=rocksdb
     ! grep -q '^full = ' "$source/node/Cargo.toml" || features=full
     if [ $profile = release ] && grep -qF '[profile.dist]' "$source/Cargo.toml"; then profile=dist flags=(--profile dist); fi

@@ -15,7 +15,7 @@ version=$(sed -n 's/^librocksdb-sys = .*"=\([^"]*\)".*/\1/p' "$here/storage/rock
 known=$(sed -n 's/^const KNOWN: &str = "\(.*\)";/\1/p' "$here/storage/rocksdb-lib/build.rs")
 compiler=$("${CXX:-c++}" -dumpfullversion -dumpversion 2>/dev/null || echo none)
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/tidemark"
-name="$cache/rocksdb-$version-lz4-$(uname -m)-cxx$compiler"
+name="$cache/rocksdb-$version-lz4-zstd-$(uname -m)-cxx$compiler"
 
 way=units16
 if [ -n "${TIDEMARK_ROCKSDB_UPSTREAM:-}" ] || [ "$version" != "$known" ] || [ "$(uname -s)" != Linux ]; then

@@ -101,6 +101,11 @@ impl DigestBuilder {
 
 /// Digests everything in `source`, in memory of constant size.
 pub fn digest(source: &(impl Read + ?Sized)) -> Result<StateDigest, Fault> {
+    digest_with(source, || {})
+}
+
+/// As [`digest`], and calls `on_event` for each event.
+pub fn digest_with(source: &(impl Read + ?Sized), mut on_event: impl FnMut()) -> Result<StateDigest, Fault> {
     let mut digest = DigestBuilder::new();
     // Index entries can be most of a database, so they are passed over, not read and dropped.
     let index_entries = tables::table_range(tables::INDEX_ENTRIES);
@@ -109,6 +114,9 @@ pub fn digest(source: &(impl Read + ?Sized)) -> Result<StateDigest, Fault> {
     for range in [before, after] {
         source.scan(&range, Direction::Ascending, &mut |key, value| {
             digest.add(key, value);
+            if key.first() == Some(&tables::EVENTS) {
+                on_event();
+            }
             ControlFlow::Continue(())
         })?;
     }

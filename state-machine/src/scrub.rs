@@ -28,6 +28,8 @@ pub enum ScrubEvent {
     Requested,
     /// All members have finished the scrub with this id.
     Finished(u64),
+    /// As `Requested`, and every member copies all its rows.
+    RequestedFull,
 }
 
 impl ScrubEvent {
@@ -35,17 +37,18 @@ impl ScrubEvent {
     pub fn to_event(self, event_id: String, metadata: Bytes) -> EventToAppend {
         let (event_type, data) = match self {
             Self::Requested => (REQUESTED, json!({})),
+            Self::RequestedFull => (REQUESTED, json!({"full": true})),
             Self::Finished(id) => (FINISHED, json!({"scrub_id": id})),
         };
         catalog::to_save(ADMIN_BOUNDARY, event_type, data.to_string().into(), event_id, metadata)
     }
 
     pub(crate) fn parse(stored: &StoredEvent) -> Option<Self> {
+        let data = || serde_json::from_slice::<Value>(&stored.data).unwrap_or_default();
         match stored.event_type.as_str() {
+            REQUESTED if data()["full"] == true => Some(Self::RequestedFull),
             REQUESTED => Some(Self::Requested),
-            FINISHED => {
-                serde_json::from_slice::<Value>(&stored.data).ok()?["scrub_id"].as_u64().map(Self::Finished)
-            }
+            FINISHED => data()["scrub_id"].as_u64().map(Self::Finished),
             _ => None,
         }
     }
@@ -60,6 +63,10 @@ impl ScrubEvent {
             Self::Requested => {
                 state.overlay.put(tables::scrub_wanted_key(), tables::encode_position(position).to_vec());
                 state.overlay.delete(tables::scrub_needed_key());
+            }
+            Self::RequestedFull => {
+                Self::Requested.take_effect(state, position);
+                state.overlay.put(tables::scrub_full_key(), metadata::encode_u64(position.parts().1.get()));
             }
             Self::Finished(id) => state.overlay.put(tables::scrub_finished_key(), metadata::encode_u64(id)),
         }
@@ -77,6 +84,19 @@ pub(crate) fn note_need(state: &mut State<'_>) -> Result<(), Fault> {
 /// Whether an encoded event needs feature level 15.
 pub(crate) fn is_about_scrub(stored: &Bytes) -> bool {
     StoredEvent::decode(stored.clone()).is_ok_and(|event| ScrubEvent::parse(&event).is_some())
+}
+
+/// Whether an encoded event needs feature level 29.
+pub(crate) fn is_full_request(stored: &Bytes) -> bool {
+    StoredEvent::decode(stored.clone())
+        .is_ok_and(|event| ScrubEvent::parse(&event) == Some(ScrubEvent::RequestedFull))
+}
+
+/// Whether the next scrub of this replica must copy all rows.
+pub fn needs_copy(source: &(impl Read + ?Sized)) -> Result<bool, Fault> {
+    let full =
+        source.get(&tables::scrub_full_key())?.map_or(Ok(0), |row| metadata::decode_u64("metadata", &row))?;
+    Ok(full > Scrubs::read(source)?.done_here())
 }
 
 /// The ids of the latest scrubs; 0: there was none.
@@ -114,7 +134,12 @@ impl Scrubs {
 
     /// Whether this replica has a scrub to do.
     pub fn is_due_here(&self) -> bool {
-        self.wanted > self.finished.max(self.scrubbed)
+        self.wanted > self.done_here()
+    }
+
+    /// The latest scrub that the files of this replica have had.
+    pub fn done_here(&self) -> u64 {
+        self.finished.max(self.scrubbed)
     }
 }
 

@@ -34,10 +34,12 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Err(format!("{} is not version {KNOWN}, whose flags are known", sources.display()).into());
     }
     let out = PathBuf::from(variable("OUT_DIR")?);
-    let mut compiler = compiler(&sources, &variable("DEP_LZ4_INCLUDE")?);
+    let mut compiler = compiler(&sources, [&variable("DEP_LZ4_INCLUDE")?, &variable("DEP_ZSTD_INCLUDE")?]);
     compiler.files(units(&sources, &out)?).compile("rocksdb");
     let built = out.join("librocksdb.a");
-    try_out(&compiler, &built, &PathBuf::from(variable("DEP_LZ4_ROOT")?).join("liblz4.a"), &out)?;
+    let lz4 = PathBuf::from(variable("DEP_LZ4_ROOT")?).join("liblz4.a");
+    let zstd = PathBuf::from(variable("DEP_ZSTD_ROOT")?).join("libzstd.a");
+    try_out(&compiler, [&built, &lz4, &zstd], &out)?;
     fs::copy(&built, &library).map_err(|e| format!("copy {} to {}: {e}", built.display(), library.display()))?;
     Ok(())
 }
@@ -46,12 +48,12 @@ fn variable(name: &str) -> Result<String, String> {
     env::var(name).map_err(|_| format!("{name} is not set: run this through scripts/setup/rocksdb-lib.sh"))
 }
 
-fn compiler(sources: &Path, lz4: &str) -> cc::Build {
+fn compiler(sources: &Path, compressors: [&str; 2]) -> cc::Build {
     let mut build = cc::Build::new();
     build.cpp(true).std("c++20").opt_level(2).warnings(false).cargo_metadata(false);
     build.flag("-include").flag("cstdint");
-    build.include(sources.join("rocksdb/include")).include(sources.join("rocksdb")).include(sources).include(lz4);
-    build.define("NDEBUG", "1").define("LZ4", "1");
+    build.include(sources.join("rocksdb/include")).include(sources.join("rocksdb")).include(sources).includes(compressors);
+    build.define("NDEBUG", "1").define("LZ4", "1").define("ZSTD", "1");
     for name in [
         "HAVE_ALIGNED_NEW",
         "HAVE_UINT128_EXTENSION",
@@ -85,10 +87,10 @@ fn units(sources: &Path, out: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
 }
 
 /// Links a program with the library and runs it: it opens a database, writes, flushes, reads, and closes it.
-fn try_out(compiler: &cc::Build, rocksdb: &Path, lz4: &Path, out: &Path) -> Result<(), Box<dyn Error>> {
+fn try_out(compiler: &cc::Build, libraries: [&Path; 3], out: &Path) -> Result<(), Box<dyn Error>> {
     let program = out.join("trial");
     let mut link = compiler.try_get_compiler()?.to_command();
-    link.args(["-x", "c++", "trial.c", "-x", "none"]).args([rocksdb, lz4]).args(["-pthread", "-ldl", "-o"]).arg(&program);
+    link.args(["-x", "c++", "trial.c", "-x", "none"]).args(libraries).args(["-pthread", "-ldl", "-o"]).arg(&program);
     run(&mut link)?;
     let database = out.join("trial-db");
     if database.exists() {

@@ -1,4 +1,4 @@
-/* Tries the library that was just built: what is written with LZ4 and flushed is read back. Valid C and C++. */
+/* Tries the library that was just built: it opens with LZ4 and zstd, and reads back what was flushed. Valid C and C++. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +20,9 @@ int main(int count, char **arguments) {
     rocksdb_options_t *options = rocksdb_options_create();
     rocksdb_options_set_create_if_missing(options, 1);
     rocksdb_options_set_compression(options, rocksdb_lz4_compression);
+    /* RocksDB checks these when it opens. */
+    int levels[] = {rocksdb_lz4_compression, rocksdb_zstd_compression};
+    rocksdb_options_set_compression_per_level(options, levels, 2);
     rocksdb_t *database = rocksdb_open(options, arguments[1], &error);
     check("open", error);
     rocksdb_writeoptions_t *write = rocksdb_writeoptions_create();

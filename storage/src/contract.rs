@@ -7,7 +7,7 @@ use std::{fmt, ops::ControlFlow, path::Path, sync::Arc};
 
 use bytes::Bytes;
 
-use crate::{Decoded, error::Error, tables};
+use crate::{Decoded, error::Error, files::Files, tables};
 
 /// What a commit promises when it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -251,6 +251,16 @@ pub trait Db: Send + Sync + 'static {
     /// Whether an optional flush now does more good than harm.
     fn is_flush_worthwhile(&self) -> bool {
         true
+    }
+
+    /// The files of the database, if the engine and the file system can share them. May block on disk.
+    fn files(&self) -> Option<Arc<dyn Files>> {
+        None
+    }
+
+    /// Announces the state with which an empty database is about to be filled. A large one is then compressed from its first file on.
+    fn expect_state(&self, _feature_level: u32, _bytes: u64) -> Result<(), Error> {
+        Ok(())
     }
 }
 

@@ -35,6 +35,24 @@ impl Default for EngineOptions {
     }
 }
 
+/// How RocksDB keeps its files. SQLite uses only `open_files_max`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FileOptions {
+    /// As in [`by_name_with_open_files`].
+    pub open_files_max: u32,
+    /// The size of the files that compactions and bulk loads write.
+    pub file_bytes: u64,
+    /// A larger database compresses its last level with zstd.
+    pub compress_above_bytes: u64,
+}
+
+impl Default for FileOptions {
+    fn default() -> Self {
+        Self { open_files_max: u32::MAX, file_bytes: 64 << 20, compress_above_bytes: 8 << 30 }
+    }
+}
+
 /// The engines that users may choose in this build, the preferred one first.
 pub fn available() -> &'static [&'static str] {
     &[
@@ -64,17 +82,24 @@ pub fn by_name_with_open_files(
     options: &EngineOptions,
     open_files_max: u32,
 ) -> Result<Arc<dyn Engine>> {
+    by_name_with_files(name, options, FileOptions { open_files_max, ..FileOptions::default() })
+}
+
+/// As [`by_name`], with options for the files.
+pub fn by_name_with_files(
+    name: &str,
+    options: &EngineOptions,
+    files: FileOptions,
+) -> Result<Arc<dyn Engine>> {
     match name {
         #[cfg(feature = "rocksdb")]
-        crate::rocksdb::NAME => {
-            Ok(Arc::new(crate::rocksdb::RocksDbEngine::new(options)?.with_open_files(open_files_max)))
-        }
+        crate::rocksdb::NAME => Ok(Arc::new(crate::rocksdb::RocksDbEngine::new(options)?.with_files(files))),
         #[cfg(feature = "sqlite")]
         crate::sqlite::NAME => {
-            Ok(Arc::new(crate::sqlite::SqliteEngine::new(options)?.with_open_files(open_files_max)))
+            Ok(Arc::new(crate::sqlite::SqliteEngine::new(options)?.with_open_files(files.open_files_max)))
         }
         _ => {
-            let _ = (options, open_files_max);
+            let _ = (options, files);
             Err(Usage::UnknownEngine { name: name.to_owned(), available: available() }.into())
         }
     }

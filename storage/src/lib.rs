@@ -12,6 +12,7 @@ pub mod contract;
 mod decoded;
 pub mod engines;
 pub mod error;
+pub mod files;
 pub mod key;
 pub mod metadata;
 pub mod model;

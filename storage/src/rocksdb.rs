@@ -4,6 +4,8 @@
 //! a prefix of the commits, each batch whole or not at all. For that, both column families are flushed as one.
 
 mod caches;
+mod checkpoint;
+mod compression;
 mod database;
 mod families;
 mod levels;
@@ -13,6 +15,7 @@ mod manifest;
 mod migration;
 mod pace;
 mod reclaim;
+mod rewrite;
 mod snapshot;
 
 use std::{
@@ -27,7 +30,7 @@ use rocksdb::Env;
 use crate::{
     contract::{Db, Engine, Snapshot},
     directory::{self, DirectoryLock},
-    engines::{EngineOptions, Mode},
+    engines::{EngineOptions, FileOptions, Mode},
     error::{Damage, Error, Result, Usage},
 };
 
@@ -69,8 +72,8 @@ impl RocksDbEngine {
         Ok(Self { tuning, memory })
     }
 
-    pub(crate) fn with_open_files(mut self, open_files_max: u32) -> Self {
-        self.tuning.set_open_files(open_files_max);
+    pub(crate) fn with_files(mut self, files: FileOptions) -> Self {
+        self.tuning.set_files(files);
         self
     }
 }
@@ -135,7 +138,9 @@ impl Engine for RocksDbEngine {
     }
 
     fn destroy(&self, dir: &Path) -> Result<()> {
-        let Some(memory) = &self.memory else { return directory::destroy(dir) };
+        let Some(memory) = &self.memory else {
+            return directory::destroy(dir).and_then(|()| directory::destroy(&checkpoint::staged(dir)));
+        };
         let mut databases = memory.databases.lock();
         match databases.get(dir).map(Weak::strong_count) {
             None => Ok(()),

@@ -1,5 +1,7 @@
 //! A simulated node: disks that outlive it, and the real raft, sequencer, router and API on top.
 
+pub(super) mod engine;
+
 use std::{
     collections::BTreeMap,
     path::Path,
@@ -404,7 +406,7 @@ impl Node {
             group_id: 0,
             initial_members: members,
             client_address: format!("client-{}", self.inner.id),
-            engine: Arc::new(self.engine()),
+            engine: engine::of_node(self.inner.id, self.engine(), Arc::clone(&environment.vfs)),
             segment_bytes: profile.segment_bytes,
             log_cache_bytes: profile.log_cache_bytes,
             append_body_bytes: limits.peer_append_bytes,

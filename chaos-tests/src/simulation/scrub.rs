@@ -19,8 +19,9 @@ pub(super) async fn request(cluster: Cluster, pause: Duration) -> Option<u64> {
         let applied =
             cluster.running().iter().map(|(_, running)| running.raft.progress().borrow().index()).max();
         let deadline = Instant::now() + Duration::from_secs(2);
-        let request = cluster
-            .call(*node, deadline, move |api| async move { api.scrub(&v1::ScrubRequest {}, deadline).await });
+        let request = cluster.call(*node, deadline, move |api| async move {
+            api.scrub(&v1::ScrubRequest::default(), deadline).await
+        });
         if matches!(request.await, Ok(Ok(_))) {
             before_request = applied;
         }

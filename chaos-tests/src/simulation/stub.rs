@@ -213,6 +213,13 @@ impl Peer for Stub {
         self.call("transfer", move |peer| async move { peer.transfer_leader(request).await }.boxed()).await
     }
 
+    async fn offer_files(
+        &self,
+        request: peer::OfferFilesRequest,
+    ) -> Result<peer::OfferFilesResponse, PeerError> {
+        self.call("offer-files", move |peer| async move { peer.offer_files(request).await }.boxed()).await
+    }
+
     async fn install_snapshot(
         &self,
         chunks: Stream<peer::SnapshotChunk>,

@@ -52,14 +52,7 @@ impl Connection {
 
     /// A client with these options, of the cluster that was named.
     pub(crate) async fn connect(&self, options: Options) -> Result<Client, CliError> {
-        // Fails only in a program that logs by itself.
-        let _ = tracing_subscriber::fmt()
-            .with_env_filter("tidemark_client::topology=warn,tidemark_client::tls=warn")
-            .with_writer(std::io::stderr)
-            .with_ansi(false)
-            .with_target(false)
-            .without_time()
-            .try_init();
+        crate::output::show_log();
         let has_certificate = options.tls.as_ref().is_some_and(|tls| tls.identity.is_some());
         let builder = ClientBuilder::from_environment()?.options(options);
         let builder = self.cluster_identity.into_iter().fold(builder, ClientBuilder::cluster_identity);

@@ -182,6 +182,7 @@ async fn start(client: &Client, args: &StartArgs, output: Output) -> Result<(), 
 }
 
 async fn verify(config: &Config, scratch: Option<PathBuf>, output: Output) -> Result<(), CliError> {
+    crate::output::show_log();
     let bar = waiting("verifying");
     let found = interruptible(node::archive::verify(config, scratch.as_deref())).await;
     bar.finish_and_clear();

@@ -10,6 +10,7 @@ use tidemark_client::{
 use super::{
     history::{Account, History},
     load::{Freshness, Load, Work},
+    orders::new_order,
 };
 
 /// Bytes of the data of one event.
@@ -40,7 +41,8 @@ pub async fn prepare(client: &Client, load: &Load) -> Result<Vec<Caller>, Error>
             let turns = load.history.accounts.min(wanted.max(load.clients as u64));
             latest = load.history.latest(client, &load.boundaries, turns).await?;
         }
-        Work::Read(_) | Work::Save | Work::SaveConditionally | Work::Contend | Work::Decide => {}
+        Work::Read(_) | Work::Save | Work::SaveConditionally | Work::Contend | Work::Decide | Work::Order => {
+        }
     }
     let caller = |number| {
         let latest = latest.iter().skip(number).step_by(load.clients).copied().collect();
@@ -95,6 +97,7 @@ impl Caller {
             Work::Read(freshness) => self.read(client, freshness).await,
             Work::Update => self.update(client).await,
             Work::Decide => self.decide(client).await,
+            Work::Order => client.save(self.with_new_orders(round)).await.map(|_| Answer::Right),
             Work::Contend if round.is_multiple_of(CONFLICT_EVERY) => self.conflict(client).await,
             Work::Save | Work::SaveConditionally | Work::Contend => {
                 client.save(self.with_new_accounts()).await.map(|_| Answer::Right)
@@ -162,6 +165,13 @@ impl Caller {
         }
         self.sequence += self.load.batch as u64;
         request
+    }
+
+    fn with_new_orders(&self, round: u64) -> SaveRequest {
+        let request = SaveRequest::new(self.load.boundaries.nth(self.number as u64 + round));
+        std::iter::repeat_with(new_order).take(self.load.batch).fold(request, |request, (id, data)| {
+            request.event(EventToSave::new("OrderPlaced", data)).observe(tag("account").eq(id), NOTHING)
+        })
     }
 
     /// A save to `account`, whose latest event is said to be at `observed`.

@@ -31,6 +31,8 @@ pub enum Work {
     SaveConditionally,
     /// The same, but every tenth one observes that of an account that has an event.
     Contend,
+    /// Saves of orders that observe that nothing has their id yet.
+    Order,
     /// Saves that observe the latest event of an account of the history.
     Update,
     /// Reads the latest event of an account and saves on it, until that succeeds.

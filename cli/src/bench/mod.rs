@@ -8,6 +8,7 @@ mod caller;
 pub mod fsync;
 mod history;
 mod load;
+mod orders;
 
 use std::{
     num::{NonZeroU32, NonZeroUsize},
@@ -52,7 +53,8 @@ pub struct BenchArgs {
     /// The workload. save: plain appends. indexed: appends with an indexed field. conditional: indexed appends on the condition
     /// that no event has their value of that field. contended: the same, and every tenth is in conflict. update:
     /// indexed appends that are conditional on the latest of an account's ten old events. unindexed: conditional appends without the
-    /// index. decide: reads the latest event of one of a million accounts and appends on it, again after a conflict; a few
+    /// index. order: conditional appends of a shop's orders, each with about 350 bytes and several UUIDs.
+    /// decide: reads the latest event of one of a million accounts and appends on it, again after a conflict; a few
     /// accounts are chosen often. read: linearizable reads of an account's ten events through an index.
     /// read-at-least: the same reads from the node's local state.
     #[arg(long, value_enum, default_value_t)]
@@ -119,6 +121,7 @@ enum WorkName {
     Contended,
     Update,
     Unindexed,
+    Order,
     Decide,
     Read,
     ReadAtLeast,
@@ -129,6 +132,7 @@ impl WorkName {
         match self {
             Self::Save | Self::Indexed => Work::Save,
             Self::Conditional | Self::Unindexed => Work::SaveConditionally,
+            Self::Order => Work::Order,
             Self::Contended => Work::Contend,
             Self::Update => Work::Update,
             Self::Decide => Work::Decide,

@@ -203,15 +203,15 @@ async fn until(
 
 fn tell(progress: &ProgressBar, member: &MemberInfo) {
     let node_id = member.node_id;
-    progress.set_message(
-        if let Some(percent) = member.indexed_percent.filter(|_| member.lag_entries <= LAG_ENTRIES) {
-            format!("node {node_id} builds its indexes ({percent}%)")
-        } else if member.reachable {
-            format!("node {node_id} lags by {} entries", grouped(member.lag_entries))
-        } else {
-            format!("node {node_id} does not respond yet: {}", member.problem)
-        },
-    );
+    progress.set_message(if let Some(running) = tidemark_proto::text::operations::of_member(member).last() {
+        running
+    } else if let Some(percent) = member.indexed_percent.filter(|_| member.lag_entries <= LAG_ENTRIES) {
+        format!("node {node_id} builds its indexes ({percent}%)")
+    } else if member.reachable {
+        format!("node {node_id} lags by {} entries", grouped(member.lag_entries))
+    } else {
+        format!("node {node_id} does not respond yet: {}", member.problem)
+    });
 }
 
 #[cfg(test)]

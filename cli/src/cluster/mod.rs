@@ -14,6 +14,7 @@ use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::text::{
     health::{self, Problem, Severity},
+    operations,
     scrub::progress,
 };
 use tidemark_proto::v1::{
@@ -24,7 +25,7 @@ use crate::{
     archive,
     exit::CliError,
     index::create_command,
-    output::{Form, Output, Table, Tone, bytes, duration_ms, grouped},
+    output::{Form, Output, Table, Tone, bytes, duration_ms, grouped, show_operations, waiting},
     retention,
 };
 
@@ -33,6 +34,8 @@ pub use verdict::{Health, LAG_ENTRIES, Verdict, verdict};
 
 /// The status must not wait for a cluster that is losing its quorum.
 const LISTS_TIMEOUT: Duration = Duration::from_secs(2);
+
+const COMPARING: &str = "comparing the replicas";
 
 /// Shows and changes the members of the cluster.
 #[derive(Subcommand, Debug)]
@@ -72,9 +75,12 @@ pub async fn run(api: &Client, command: ClusterCommand, output: Output) -> Resul
     match command {
         ClusterCommand::Status => status(api, output).await,
         ClusterCommand::Verify(args) => {
-            let compared =
-                patiently(args.patience, || api.cluster_info(), |limit| api.compare_replicas(limit)).await?;
-            verify(&compared, output)
+            let bar = waiting(COMPARING);
+            let cluster =
+                || async { api.cluster_info().await.inspect(|info| show_operations(&bar, info, COMPARING)) };
+            let compared = patiently(args.patience, cluster, |limit| api.compare_replicas(limit)).await;
+            bar.finish_and_clear();
+            verify(&compared?, output)
         }
         ClusterCommand::Scrub(args) => scrub::run(api, &args, output).await,
         ClusterCommand::Add(args) => members::add(api, args, output).await,
@@ -151,6 +157,7 @@ async fn status(client: &Client, output: Output) -> Result<(), CliError> {
             for text in progress(info).into_iter().chain(problems) {
                 output.line_in(Tone::Warning, &text)?;
             }
+            operations::of_cluster(info).iter().try_for_each(|text| output.line(text))?;
             let tone = match verdict.health {
                 Health::Good => Tone::Good,
                 Health::Degraded => Tone::Warning,
@@ -259,6 +266,8 @@ pub fn status_json(info: &GetClusterInfoResponse, verdict: &Verdict) -> serde_js
             "feature_level": member.feature_level, "free_bytes": member.free_bytes,
             "min_free_bytes": member.min_free_bytes, "disk_problem": member.disk_problem, "draining": member.draining,
             "removal_waits_for_clock": member.removal_waits_for_clock, "indexed_percent": member.indexed_percent,
+            "snapshot_needs_bytes": member.snapshot_needs_bytes,
+            "operations": Vec::from_iter(member.operations.iter().map(|running| json!({"what": running.what, "percent": running.percent, "left_ms": running.left_ms}))),
             "boundaries_with_unknown_names": member.boundaries_with_unknown_names,
             "costly_conditions": member.costly_conditions.iter().map(costly).collect::<Vec<_>>(),
         })

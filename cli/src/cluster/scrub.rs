@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use indicatif::ProgressFinish;
 use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::{text::scrub::progress, v1::ArchiveState};
@@ -13,7 +14,7 @@ use crate::{
         status::{print_lost, windows_json},
     },
     exit::CliError,
-    output::{Form, Output, note},
+    output::{Form, Output, note, show_operations, waiting},
 };
 
 const POLL: Duration = Duration::from_millis(500);
@@ -27,6 +28,9 @@ pub struct ScrubArgs {
     /// Also deletes all earlier restore points from the archive, after a new base. Without --yes, it only shows them.
     #[arg(long)]
     archive: bool,
+    /// Copies all rows instead of rewriting single files. That needs room for a second database, and also compresses old files.
+    #[arg(long, conflicts_with = "archive")]
+    full: bool,
     /// Confirms --archive.
     #[arg(long, requires = "archive")]
     yes: bool,
@@ -35,6 +39,8 @@ pub struct ScrubArgs {
 pub async fn run(client: &Client, args: &ScrubArgs, output: Output) -> Result<(), CliError> {
     let (id, lost) = if args.archive {
         client.scrub_archive(args.yes).await.map(|response| (response.scrub_id, response.lost))?
+    } else if args.full {
+        (client.scrub_fully().await?, Vec::new())
     } else {
         (client.scrub().await?, Vec::new())
     };
@@ -57,7 +63,7 @@ pub async fn run(client: &Client, args: &ScrubArgs, output: Output) -> Result<()
 }
 
 async fn wait(client: &Client, id: u64, with_archive: bool) -> Result<(), CliError> {
-    let mut told = None;
+    let (mut told, bar) = (None, waiting("").with_finish(ProgressFinish::AndClear));
     loop {
         let info = client.cluster_info().await?;
         let archive = info.archive.as_ref().filter(|archive| with_archive && archive.scrubbing);
@@ -69,8 +75,9 @@ async fn wait(client: &Client, id: u64, with_archive: bool) -> Result<(), CliErr
         let text = progress(&info)
             .or(archive.map(|_| "the archive takes a base, and deletes older objects".to_owned()));
         if text != told {
-            told = text.inspect(|text| note(text));
+            told = text.inspect(|text| bar.suspend(|| note(text)));
         }
+        show_operations(&bar, &info, "waiting");
         tokio::time::sleep(POLL).await;
     }
 }

@@ -57,19 +57,19 @@ pub struct Evidence {
     failing: u32,
     first_failures: u32,
     /// For each event, the number of successes at its last failure, and its failures that looked like its own.
-    failed: BTreeMap<(i64, i64), (u64, u32)>,
+    failed: BTreeMap<Position, (u64, u32)>,
 }
 
 impl Evidence {
     pub fn succeeded(&mut self, event: Position) {
-        self.failed.remove(&key(event));
+        self.failed.remove(&event);
         (self.successes, self.failing, self.first_failures) = (self.successes + 1, 0, 0);
     }
 
     pub fn failed(&mut self, event: Position, failure: Failure) -> Blame {
-        let (earlier, excuses) = self.failed.get(&key(event)).copied().unzip();
+        let (earlier, excuses) = self.failed.get(&event).copied().unzip();
         let excuses = excuses.unwrap_or(0).saturating_add((failure == Failure::LikelyOfEvent).into());
-        self.failed.insert(key(event), (self.successes, excuses));
+        self.failed.insert(event, (self.successes, excuses));
         if self.failed.len() > REMEMBERED_MAX {
             self.failed.pop_first();
         }
@@ -88,10 +88,6 @@ impl Evidence {
         };
         Blame { is_of_event, is_first: earlier.is_none() }
     }
-}
-
-fn key(position: Position) -> (i64, i64) {
-    (position.commit_position, position.prepare_position)
 }
 
 #[cfg(test)]

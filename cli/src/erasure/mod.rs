@@ -17,7 +17,7 @@ use crate::{
     arguments::query::QueryText,
     cluster::patiently,
     exit::CliError,
-    output::{Output, waiting},
+    output::{Output, show_operations, waiting},
     signals,
 };
 
@@ -120,12 +120,14 @@ struct Caller {
 
 impl Caller {
     async fn erase(&self, request: &EraseRequest) -> Result<EraseResponse, CliError> {
-        let bar = waiting(if request.confirm { "erasing" } else { "searching" });
+        let what = if request.confirm { "erasing" } else { "searching" };
+        let bar = waiting(what);
+        let cluster =
+            || async { self.client.cluster_info().await.inspect(|info| show_operations(&bar, info, what)) };
         let call = async {
             // A cluster that is down must fail after --timeout, not after --patience.
             self.client.get_boundary(&request.boundary).await?;
-            patiently(self.patience, || self.client.cluster_info(), |limit| self.client.erase(request, limit))
-                .await
+            patiently(self.patience, cluster, |limit| self.client.erase(request, limit)).await
         };
         let response = tokio::select! {
             response = call => response.map_err(CliError::from),

@@ -54,7 +54,6 @@ async fn each_event(
         v1::ListScheduledRequest { boundary: boundary.to_owned(), count: 1_000, ..Default::default() };
     let hasher = RandomState::new();
     let identity = |event: &v1::Event| hasher.hash_one((&event.event_id, &event.event_type, &event.data));
-    let order = |position: Option<v1::Position>| position.map(|at| (at.commit_position, at.prepare_position));
     let (mut first, mut seen) = (None, HashMap::<_, u32>::new());
     let head = loop {
         let page = client.list_scheduled(request.clone()).await?;
@@ -66,14 +65,14 @@ async fn each_event(
             bar.inc(1);
         }
         request.from_position = page.next_position;
-        if page.next_position.is_none() || last.is_some() && order(page.next_position) > order(last) {
+        if page.next_position.is_none() || last.is_some() && page.next_position > last {
             break head;
         }
     };
     let mut events =
         client.read_events(v1::ReadEventsRequest { boundary: boundary.to_owned(), ..Default::default() });
     while let Some(event) = events.next().await? {
-        if order(event.position) > order(head)
+        if event.position > head
             && let Some(count @ 1..) = seen.get_mut(&identity(&event))
         {
             *count -= 1;

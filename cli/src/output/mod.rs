@@ -145,11 +145,35 @@ fn bar_target() -> ProgressDrawTarget {
     if is_in_foreground { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() }
 }
 
+/// Prints the client's warnings, and the progress of long work on this machine, to standard error.
+pub fn show_log() {
+    // Fails only in a program that logs by itself.
+    let _ = tracing_subscriber::fmt()
+        .with_env_filter(
+            "tidemark_client::topology=warn,tidemark_client::tls=warn,tidemark_raft::progress=info",
+        )
+        .with_writer(io::stderr)
+        .with_ansi(false)
+        .with_target(false)
+        .without_time()
+        .try_init();
+}
+
 /// Says what is being waited for. Drawn on standard error, and only when that is a terminal.
 pub fn waiting(what: &'static str) -> ProgressBar {
     let bar = ProgressBar::with_draw_target(None, bar_target()).with_message(what);
     bar.enable_steady_tick(std::time::Duration::from_millis(200));
     bar
+}
+
+/// Shows the long operations of the members in a [`waiting`] bar, or `otherwise` if there are none.
+pub fn show_operations(
+    bar: &ProgressBar,
+    cluster: &tidemark_proto::v1::GetClusterInfoResponse,
+    otherwise: &str,
+) {
+    let running = tidemark_proto::text::operations::of_cluster(cluster);
+    bar.set_message(if running.is_empty() { otherwise.to_owned() } else { printable(&running.join("; ")) });
 }
 
 /// A bar over a known number of things, or a counter when the number is unknown. Drawn on standard error, and only

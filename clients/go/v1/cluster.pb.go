@@ -190,7 +190,9 @@ func (ArchiveState) EnumDescriptor() ([]byte, []int) {
 }
 
 type ScrubRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Members with RocksDB copy all rows instead of rewriting single files, which also compresses old files. Needs feature level 29.
+	Full          bool `protobuf:"varint,1,opt,name=full,proto3" json:"full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -223,6 +225,13 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
 	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ScrubRequest) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
 }
 
 type ScrubResponse struct {
@@ -1081,8 +1090,12 @@ type MemberInfo struct {
 	BoundariesWithUnknownNames []string `protobuf:"bytes,44,rep,name=boundaries_with_unknown_names,json=boundariesWithUnknownNames,proto3" json:"boundaries_with_unknown_names,omitempty"`
 	// Present while it builds its indexes after a join or a snapshot: the share of its events that are indexed.
 	IndexedPercent *uint32 `protobuf:"varint,45,opt,name=indexed_percent,json=indexedPercent,proto3,oneof" json:"indexed_percent,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Its work that takes longer as the store grows, oldest first.
+	Operations []*Operation `protobuf:"bytes,46,rep,name=operations,proto3" json:"operations,omitempty"`
+	// Set while it refuses a snapshot for lack of disk space: the free bytes that it needs beyond `min_free_bytes`.
+	SnapshotNeedsBytes uint64 `protobuf:"varint,47,opt,name=snapshot_needs_bytes,json=snapshotNeedsBytes,proto3" json:"snapshot_needs_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *MemberInfo) Reset() {
@@ -1430,6 +1443,83 @@ func (x *MemberInfo) GetIndexedPercent() uint32 {
 	return 0
 }
 
+func (x *MemberInfo) GetOperations() []*Operation {
+	if x != nil {
+		return x.Operations
+	}
+	return nil
+}
+
+func (x *MemberInfo) GetSnapshotNeedsBytes() uint64 {
+	if x != nil {
+		return x.SnapshotNeedsBytes
+	}
+	return 0
+}
+
+type Operation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For people. It continues "node 2 …".
+	What string `protobuf:"bytes,1,opt,name=what,proto3" json:"what,omitempty"`
+	// At most 99.
+	Percent uint32 `protobuf:"varint,2,opt,name=percent,proto3" json:"percent,omitempty"`
+	// Estimated from the speed so far. Absent at first.
+	LeftMs        *uint64 `protobuf:"varint,3,opt,name=left_ms,json=leftMs,proto3,oneof" json:"left_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Operation) Reset() {
+	*x = Operation{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Operation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Operation) ProtoMessage() {}
+
+func (x *Operation) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Operation.ProtoReflect.Descriptor instead.
+func (*Operation) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Operation) GetWhat() string {
+	if x != nil {
+		return x.What
+	}
+	return ""
+}
+
+func (x *Operation) GetPercent() uint32 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
+func (x *Operation) GetLeftMs() uint64 {
+	if x != nil && x.LeftMs != nil {
+		return *x.LeftMs
+	}
+	return 0
+}
+
 // Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
 // conditions will be refused.
 type CostlyCondition struct {
@@ -1445,7 +1535,7 @@ type CostlyCondition struct {
 
 func (x *CostlyCondition) Reset() {
 	*x = CostlyCondition{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1457,7 +1547,7 @@ func (x *CostlyCondition) String() string {
 func (*CostlyCondition) ProtoMessage() {}
 
 func (x *CostlyCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1470,7 +1560,7 @@ func (x *CostlyCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CostlyCondition.ProtoReflect.Descriptor instead.
 func (*CostlyCondition) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CostlyCondition) GetBoundary() string {
@@ -1504,7 +1594,7 @@ type CompareReplicasRequest struct {
 
 func (x *CompareReplicasRequest) Reset() {
 	*x = CompareReplicasRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1606,7 @@ func (x *CompareReplicasRequest) String() string {
 func (*CompareReplicasRequest) ProtoMessage() {}
 
 func (x *CompareReplicasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1619,7 @@ func (x *CompareReplicasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareReplicasRequest.ProtoReflect.Descriptor instead.
 func (*CompareReplicasRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CompareReplicasRequest) GetTimeoutMs() uint32 {
@@ -1550,7 +1640,7 @@ type CompareReplicasResponse struct {
 
 func (x *CompareReplicasResponse) Reset() {
 	*x = CompareReplicasResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1652,7 @@ func (x *CompareReplicasResponse) String() string {
 func (*CompareReplicasResponse) ProtoMessage() {}
 
 func (x *CompareReplicasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1665,7 @@ func (x *CompareReplicasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareReplicasResponse.ProtoReflect.Descriptor instead.
 func (*CompareReplicasResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CompareReplicasResponse) GetEqual() bool {
@@ -1606,7 +1696,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1618,7 +1708,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1631,7 +1721,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReplicaDigest) GetNodeId() uint64 {
@@ -1677,7 +1767,7 @@ type GetActivityRequest struct {
 
 func (x *GetActivityRequest) Reset() {
 	*x = GetActivityRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1779,7 @@ func (x *GetActivityRequest) String() string {
 func (*GetActivityRequest) ProtoMessage() {}
 
 func (x *GetActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1792,7 @@ func (x *GetActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivityRequest.ProtoReflect.Descriptor instead.
 func (*GetActivityRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 type GetActivityResponse struct {
@@ -1717,7 +1807,7 @@ type GetActivityResponse struct {
 
 func (x *GetActivityResponse) Reset() {
 	*x = GetActivityResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1729,7 +1819,7 @@ func (x *GetActivityResponse) String() string {
 func (*GetActivityResponse) ProtoMessage() {}
 
 func (x *GetActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1742,7 +1832,7 @@ func (x *GetActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivityResponse.ProtoReflect.Descriptor instead.
 func (*GetActivityResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetActivityResponse) GetMinutes() []*ActivityMinute {
@@ -1775,7 +1865,7 @@ type ActivityMinute struct {
 
 func (x *ActivityMinute) Reset() {
 	*x = ActivityMinute{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1877,7 @@ func (x *ActivityMinute) String() string {
 func (*ActivityMinute) ProtoMessage() {}
 
 func (x *ActivityMinute) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1890,7 @@ func (x *ActivityMinute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityMinute.ProtoReflect.Descriptor instead.
 func (*ActivityMinute) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ActivityMinute) GetStartMs() uint64 {
@@ -1842,7 +1932,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +1944,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +1957,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DrainRequest) GetNodeId() uint64 {
@@ -1894,7 +1984,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +1996,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2009,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DrainResponse) GetWaitingFor() string {
@@ -1943,7 +2033,7 @@ type ListConnectionsRequest struct {
 
 func (x *ListConnectionsRequest) Reset() {
 	*x = ListConnectionsRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1955,7 +2045,7 @@ func (x *ListConnectionsRequest) String() string {
 func (*ListConnectionsRequest) ProtoMessage() {}
 
 func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1968,7 +2058,7 @@ func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsRequest.ProtoReflect.Descriptor instead.
 func (*ListConnectionsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListConnectionsRequest) GetNodeId() uint64 {
@@ -2004,7 +2094,7 @@ type ListConnectionsResponse struct {
 
 func (x *ListConnectionsResponse) Reset() {
 	*x = ListConnectionsResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2016,7 +2106,7 @@ func (x *ListConnectionsResponse) String() string {
 func (*ListConnectionsResponse) ProtoMessage() {}
 
 func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2029,7 +2119,7 @@ func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsResponse.ProtoReflect.Descriptor instead.
 func (*ListConnectionsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListConnectionsResponse) GetConnections() []*ClientConnection {
@@ -2068,7 +2158,7 @@ type ClientConnection struct {
 
 func (x *ClientConnection) Reset() {
 	*x = ClientConnection{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2170,7 @@ func (x *ClientConnection) String() string {
 func (*ClientConnection) ProtoMessage() {}
 
 func (x *ClientConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2183,7 @@ func (x *ClientConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientConnection.ProtoReflect.Descriptor instead.
 func (*ClientConnection) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ClientConnection) GetId() uint64 {
@@ -2171,7 +2261,7 @@ type ConnectedReader struct {
 
 func (x *ConnectedReader) Reset() {
 	*x = ConnectedReader{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2183,7 +2273,7 @@ func (x *ConnectedReader) String() string {
 func (*ConnectedReader) ProtoMessage() {}
 
 func (x *ConnectedReader) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2196,7 +2286,7 @@ func (x *ConnectedReader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectedReader.ProtoReflect.Descriptor instead.
 func (*ConnectedReader) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConnectedReader) GetBoundary() string {
@@ -2258,7 +2348,7 @@ type GetDiagnosticsRequest struct {
 
 func (x *GetDiagnosticsRequest) Reset() {
 	*x = GetDiagnosticsRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2270,7 +2360,7 @@ func (x *GetDiagnosticsRequest) String() string {
 func (*GetDiagnosticsRequest) ProtoMessage() {}
 
 func (x *GetDiagnosticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,7 +2373,7 @@ func (x *GetDiagnosticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiagnosticsRequest.ProtoReflect.Descriptor instead.
 func (*GetDiagnosticsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetDiagnosticsRequest) GetNodeId() uint64 {
@@ -2310,7 +2400,7 @@ type GetDiagnosticsResponse struct {
 
 func (x *GetDiagnosticsResponse) Reset() {
 	*x = GetDiagnosticsResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2412,7 @@ func (x *GetDiagnosticsResponse) String() string {
 func (*GetDiagnosticsResponse) ProtoMessage() {}
 
 func (x *GetDiagnosticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2425,7 @@ func (x *GetDiagnosticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiagnosticsResponse.ProtoReflect.Descriptor instead.
 func (*GetDiagnosticsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetDiagnosticsResponse) GetConfiguration() string {
@@ -2393,7 +2483,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2495,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2508,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ArchiveStatus) GetState() ArchiveState {
@@ -2510,7 +2600,7 @@ type ArchiveWindow struct {
 
 func (x *ArchiveWindow) Reset() {
 	*x = ArchiveWindow{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2612,7 @@ func (x *ArchiveWindow) String() string {
 func (*ArchiveWindow) ProtoMessage() {}
 
 func (x *ArchiveWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2625,7 @@ func (x *ArchiveWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveWindow.ProtoReflect.Descriptor instead.
 func (*ArchiveWindow) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ArchiveWindow) GetTimeline() uint64 {
@@ -2577,7 +2667,7 @@ type StartArchiveRequest struct {
 
 func (x *StartArchiveRequest) Reset() {
 	*x = StartArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2589,7 +2679,7 @@ func (x *StartArchiveRequest) String() string {
 func (*StartArchiveRequest) ProtoMessage() {}
 
 func (x *StartArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2602,7 +2692,7 @@ func (x *StartArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartArchiveRequest.ProtoReflect.Descriptor instead.
 func (*StartArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StartArchiveRequest) GetKeepMs() uint64 {
@@ -2661,7 +2751,7 @@ type StartArchiveResponse struct {
 
 func (x *StartArchiveResponse) Reset() {
 	*x = StartArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2763,7 @@ func (x *StartArchiveResponse) String() string {
 func (*StartArchiveResponse) ProtoMessage() {}
 
 func (x *StartArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2776,7 @@ func (x *StartArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartArchiveResponse.ProtoReflect.Descriptor instead.
 func (*StartArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StartArchiveResponse) GetStarted() bool {
@@ -2753,7 +2843,7 @@ type StopArchiveRequest struct {
 
 func (x *StopArchiveRequest) Reset() {
 	*x = StopArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2855,7 @@ func (x *StopArchiveRequest) String() string {
 func (*StopArchiveRequest) ProtoMessage() {}
 
 func (x *StopArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2868,7 @@ func (x *StopArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopArchiveRequest.ProtoReflect.Descriptor instead.
 func (*StopArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 type StopArchiveResponse struct {
@@ -2789,7 +2879,7 @@ type StopArchiveResponse struct {
 
 func (x *StopArchiveResponse) Reset() {
 	*x = StopArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2891,7 @@ func (x *StopArchiveResponse) String() string {
 func (*StopArchiveResponse) ProtoMessage() {}
 
 func (x *StopArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +2904,7 @@ func (x *StopArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopArchiveResponse.ProtoReflect.Descriptor instead.
 func (*StopArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 type FlushArchiveRequest struct {
@@ -2825,7 +2915,7 @@ type FlushArchiveRequest struct {
 
 func (x *FlushArchiveRequest) Reset() {
 	*x = FlushArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2927,7 @@ func (x *FlushArchiveRequest) String() string {
 func (*FlushArchiveRequest) ProtoMessage() {}
 
 func (x *FlushArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2940,7 @@ func (x *FlushArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushArchiveRequest.ProtoReflect.Descriptor instead.
 func (*FlushArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 type FlushArchiveResponse struct {
@@ -2863,7 +2953,7 @@ type FlushArchiveResponse struct {
 
 func (x *FlushArchiveResponse) Reset() {
 	*x = FlushArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2965,7 @@ func (x *FlushArchiveResponse) String() string {
 func (*FlushArchiveResponse) ProtoMessage() {}
 
 func (x *FlushArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2978,7 @@ func (x *FlushArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushArchiveResponse.ProtoReflect.Descriptor instead.
 func (*FlushArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FlushArchiveResponse) GetRestorableToMs() uint64 {
@@ -2908,7 +2998,7 @@ type ScrubArchiveRequest struct {
 
 func (x *ScrubArchiveRequest) Reset() {
 	*x = ScrubArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3010,7 @@ func (x *ScrubArchiveRequest) String() string {
 func (*ScrubArchiveRequest) ProtoMessage() {}
 
 func (x *ScrubArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3023,7 @@ func (x *ScrubArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubArchiveRequest.ProtoReflect.Descriptor instead.
 func (*ScrubArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ScrubArchiveRequest) GetConfirm() bool {
@@ -2955,7 +3045,7 @@ type ScrubArchiveResponse struct {
 
 func (x *ScrubArchiveResponse) Reset() {
 	*x = ScrubArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +3057,7 @@ func (x *ScrubArchiveResponse) String() string {
 func (*ScrubArchiveResponse) ProtoMessage() {}
 
 func (x *ScrubArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +3070,7 @@ func (x *ScrubArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubArchiveResponse.ProtoReflect.Descriptor instead.
 func (*ScrubArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ScrubArchiveResponse) GetScrubId() uint64 {
@@ -3001,8 +3091,9 @@ var File_tidemark_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x19tidemark/v1/cluster.proto\x12\vtidemark.v1\"\x0e\n" +
-	"\fScrubRequest\"*\n" +
+	"\x19tidemark/v1/cluster.proto\x12\vtidemark.v1\"\"\n" +
+	"\fScrubRequest\x12\x12\n" +
+	"\x04full\x18\x01 \x01(\bR\x04full\"*\n" +
 	"\rScrubResponse\x12\x19\n" +
 	"\bscrub_id\x18\x01 \x01(\x04R\ascrubId\"\xb0\x02\n" +
 	"\x14ChangeMembersRequest\x12*\n" +
@@ -3052,7 +3143,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x11quorum_contact_ms\x18\x03 \x01(\x04H\x00R\x0fquorumContactMs\x88\x01\x01\x12\"\n" +
 	"\rwall_clock_ms\x18\x04 \x01(\x04R\vwallClockMs\x12!\n" +
 	"\fundecided_ms\x18\x05 \x01(\x04R\vundecidedMsB\x14\n" +
-	"\x12_quorum_contact_ms\"\xda\x0e\n" +
+	"\x12_quorum_contact_ms\"\xc4\x0f\n" +
 	"\n" +
 	"MemberInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
@@ -3105,13 +3196,23 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x0farchive_problem\x18* \x01(\tR\x0earchiveProblem\x12,\n" +
 	"\x12archive_held_bytes\x18+ \x01(\x04R\x10archiveHeldBytes\x12A\n" +
 	"\x1dboundaries_with_unknown_names\x18, \x03(\tR\x1aboundariesWithUnknownNames\x12,\n" +
-	"\x0findexed_percent\x18- \x01(\rH\x05R\x0eindexedPercent\x88\x01\x01B\x12\n" +
+	"\x0findexed_percent\x18- \x01(\rH\x05R\x0eindexedPercent\x88\x01\x01\x126\n" +
+	"\n" +
+	"operations\x18. \x03(\v2\x16.tidemark.v1.OperationR\n" +
+	"operations\x120\n" +
+	"\x14snapshot_needs_bytes\x18/ \x01(\x04R\x12snapshotNeedsBytesB\x12\n" +
 	"\x10_clock_offset_msB\x12\n" +
 	"\x10_stamp_offset_msB\r\n" +
 	"\v_free_bytesB\x1c\n" +
 	"\x1a_certificate_expires_at_msB!\n" +
 	"\x1f_peer_certificate_expires_at_msB\x12\n" +
-	"\x10_indexed_percent\"l\n" +
+	"\x10_indexed_percent\"c\n" +
+	"\tOperation\x12\x12\n" +
+	"\x04what\x18\x01 \x01(\tR\x04what\x12\x18\n" +
+	"\apercent\x18\x02 \x01(\rR\apercent\x12\x1c\n" +
+	"\aleft_ms\x18\x03 \x01(\x04H\x00R\x06leftMs\x88\x01\x01B\n" +
+	"\n" +
+	"\b_left_ms\"l\n" +
 	"\x0fCostlyCondition\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x16\n" +
 	"\x06fields\x18\x02 \x03(\tR\x06fields\x12%\n" +
@@ -3266,7 +3367,7 @@ func file_tidemark_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemark_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_tidemark_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                  // 0: tidemark.v1.NodeState
 	(Role)(0),                       // 1: tidemark.v1.Role
@@ -3285,31 +3386,32 @@ var file_tidemark_v1_cluster_proto_goTypes = []any{
 	(*GetNodeStateRequest)(nil),     // 14: tidemark.v1.GetNodeStateRequest
 	(*GetNodeStateResponse)(nil),    // 15: tidemark.v1.GetNodeStateResponse
 	(*MemberInfo)(nil),              // 16: tidemark.v1.MemberInfo
-	(*CostlyCondition)(nil),         // 17: tidemark.v1.CostlyCondition
-	(*CompareReplicasRequest)(nil),  // 18: tidemark.v1.CompareReplicasRequest
-	(*CompareReplicasResponse)(nil), // 19: tidemark.v1.CompareReplicasResponse
-	(*ReplicaDigest)(nil),           // 20: tidemark.v1.ReplicaDigest
-	(*GetActivityRequest)(nil),      // 21: tidemark.v1.GetActivityRequest
-	(*GetActivityResponse)(nil),     // 22: tidemark.v1.GetActivityResponse
-	(*ActivityMinute)(nil),          // 23: tidemark.v1.ActivityMinute
-	(*DrainRequest)(nil),            // 24: tidemark.v1.DrainRequest
-	(*DrainResponse)(nil),           // 25: tidemark.v1.DrainResponse
-	(*ListConnectionsRequest)(nil),  // 26: tidemark.v1.ListConnectionsRequest
-	(*ListConnectionsResponse)(nil), // 27: tidemark.v1.ListConnectionsResponse
-	(*ClientConnection)(nil),        // 28: tidemark.v1.ClientConnection
-	(*ConnectedReader)(nil),         // 29: tidemark.v1.ConnectedReader
-	(*GetDiagnosticsRequest)(nil),   // 30: tidemark.v1.GetDiagnosticsRequest
-	(*GetDiagnosticsResponse)(nil),  // 31: tidemark.v1.GetDiagnosticsResponse
-	(*ArchiveStatus)(nil),           // 32: tidemark.v1.ArchiveStatus
-	(*ArchiveWindow)(nil),           // 33: tidemark.v1.ArchiveWindow
-	(*StartArchiveRequest)(nil),     // 34: tidemark.v1.StartArchiveRequest
-	(*StartArchiveResponse)(nil),    // 35: tidemark.v1.StartArchiveResponse
-	(*StopArchiveRequest)(nil),      // 36: tidemark.v1.StopArchiveRequest
-	(*StopArchiveResponse)(nil),     // 37: tidemark.v1.StopArchiveResponse
-	(*FlushArchiveRequest)(nil),     // 38: tidemark.v1.FlushArchiveRequest
-	(*FlushArchiveResponse)(nil),    // 39: tidemark.v1.FlushArchiveResponse
-	(*ScrubArchiveRequest)(nil),     // 40: tidemark.v1.ScrubArchiveRequest
-	(*ScrubArchiveResponse)(nil),    // 41: tidemark.v1.ScrubArchiveResponse
+	(*Operation)(nil),               // 17: tidemark.v1.Operation
+	(*CostlyCondition)(nil),         // 18: tidemark.v1.CostlyCondition
+	(*CompareReplicasRequest)(nil),  // 19: tidemark.v1.CompareReplicasRequest
+	(*CompareReplicasResponse)(nil), // 20: tidemark.v1.CompareReplicasResponse
+	(*ReplicaDigest)(nil),           // 21: tidemark.v1.ReplicaDigest
+	(*GetActivityRequest)(nil),      // 22: tidemark.v1.GetActivityRequest
+	(*GetActivityResponse)(nil),     // 23: tidemark.v1.GetActivityResponse
+	(*ActivityMinute)(nil),          // 24: tidemark.v1.ActivityMinute
+	(*DrainRequest)(nil),            // 25: tidemark.v1.DrainRequest
+	(*DrainResponse)(nil),           // 26: tidemark.v1.DrainResponse
+	(*ListConnectionsRequest)(nil),  // 27: tidemark.v1.ListConnectionsRequest
+	(*ListConnectionsResponse)(nil), // 28: tidemark.v1.ListConnectionsResponse
+	(*ClientConnection)(nil),        // 29: tidemark.v1.ClientConnection
+	(*ConnectedReader)(nil),         // 30: tidemark.v1.ConnectedReader
+	(*GetDiagnosticsRequest)(nil),   // 31: tidemark.v1.GetDiagnosticsRequest
+	(*GetDiagnosticsResponse)(nil),  // 32: tidemark.v1.GetDiagnosticsResponse
+	(*ArchiveStatus)(nil),           // 33: tidemark.v1.ArchiveStatus
+	(*ArchiveWindow)(nil),           // 34: tidemark.v1.ArchiveWindow
+	(*StartArchiveRequest)(nil),     // 35: tidemark.v1.StartArchiveRequest
+	(*StartArchiveResponse)(nil),    // 36: tidemark.v1.StartArchiveResponse
+	(*StopArchiveRequest)(nil),      // 37: tidemark.v1.StopArchiveRequest
+	(*StopArchiveResponse)(nil),     // 38: tidemark.v1.StopArchiveResponse
+	(*FlushArchiveRequest)(nil),     // 39: tidemark.v1.FlushArchiveRequest
+	(*FlushArchiveResponse)(nil),    // 40: tidemark.v1.FlushArchiveResponse
+	(*ScrubArchiveRequest)(nil),     // 41: tidemark.v1.ScrubArchiveRequest
+	(*ScrubArchiveResponse)(nil),    // 42: tidemark.v1.ScrubArchiveResponse
 }
 var file_tidemark_v1_cluster_proto_depIdxs = []int32{
 	7,  // 0: tidemark.v1.ChangeMembersRequest.add:type_name -> tidemark.v1.AddMember
@@ -3318,49 +3420,50 @@ var file_tidemark_v1_cluster_proto_depIdxs = []int32{
 	10, // 3: tidemark.v1.ChangeMembersRequest.replace:type_name -> tidemark.v1.ReplaceMember
 	11, // 4: tidemark.v1.ChangeMembersRequest.transfer:type_name -> tidemark.v1.TransferLeadership
 	16, // 5: tidemark.v1.GetClusterInfoResponse.members:type_name -> tidemark.v1.MemberInfo
-	32, // 6: tidemark.v1.GetClusterInfoResponse.archive:type_name -> tidemark.v1.ArchiveStatus
+	33, // 6: tidemark.v1.GetClusterInfoResponse.archive:type_name -> tidemark.v1.ArchiveStatus
 	0,  // 7: tidemark.v1.GetNodeStateResponse.state:type_name -> tidemark.v1.NodeState
 	1,  // 8: tidemark.v1.MemberInfo.role:type_name -> tidemark.v1.Role
-	17, // 9: tidemark.v1.MemberInfo.costly_conditions:type_name -> tidemark.v1.CostlyCondition
-	20, // 10: tidemark.v1.CompareReplicasResponse.replicas:type_name -> tidemark.v1.ReplicaDigest
-	23, // 11: tidemark.v1.GetActivityResponse.minutes:type_name -> tidemark.v1.ActivityMinute
-	28, // 12: tidemark.v1.ListConnectionsResponse.connections:type_name -> tidemark.v1.ClientConnection
-	29, // 13: tidemark.v1.ClientConnection.readers:type_name -> tidemark.v1.ConnectedReader
-	2,  // 14: tidemark.v1.ArchiveStatus.state:type_name -> tidemark.v1.ArchiveState
-	33, // 15: tidemark.v1.ArchiveStatus.windows:type_name -> tidemark.v1.ArchiveWindow
-	33, // 16: tidemark.v1.StartArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
-	33, // 17: tidemark.v1.ScrubArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
-	12, // 18: tidemark.v1.Cluster.GetClusterInfo:input_type -> tidemark.v1.GetClusterInfoRequest
-	14, // 19: tidemark.v1.Cluster.GetNodeState:input_type -> tidemark.v1.GetNodeStateRequest
-	21, // 20: tidemark.v1.Cluster.GetActivity:input_type -> tidemark.v1.GetActivityRequest
-	18, // 21: tidemark.v1.Cluster.CompareReplicas:input_type -> tidemark.v1.CompareReplicasRequest
-	5,  // 22: tidemark.v1.Cluster.ChangeMembers:input_type -> tidemark.v1.ChangeMembersRequest
-	3,  // 23: tidemark.v1.Cluster.Scrub:input_type -> tidemark.v1.ScrubRequest
-	24, // 24: tidemark.v1.Cluster.Drain:input_type -> tidemark.v1.DrainRequest
-	26, // 25: tidemark.v1.Cluster.ListConnections:input_type -> tidemark.v1.ListConnectionsRequest
-	30, // 26: tidemark.v1.Cluster.GetDiagnostics:input_type -> tidemark.v1.GetDiagnosticsRequest
-	34, // 27: tidemark.v1.Cluster.StartArchive:input_type -> tidemark.v1.StartArchiveRequest
-	36, // 28: tidemark.v1.Cluster.StopArchive:input_type -> tidemark.v1.StopArchiveRequest
-	38, // 29: tidemark.v1.Cluster.FlushArchive:input_type -> tidemark.v1.FlushArchiveRequest
-	40, // 30: tidemark.v1.Cluster.ScrubArchive:input_type -> tidemark.v1.ScrubArchiveRequest
-	13, // 31: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
-	15, // 32: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
-	22, // 33: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
-	19, // 34: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
-	6,  // 35: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
-	4,  // 36: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
-	25, // 37: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
-	27, // 38: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
-	31, // 39: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
-	35, // 40: tidemark.v1.Cluster.StartArchive:output_type -> tidemark.v1.StartArchiveResponse
-	37, // 41: tidemark.v1.Cluster.StopArchive:output_type -> tidemark.v1.StopArchiveResponse
-	39, // 42: tidemark.v1.Cluster.FlushArchive:output_type -> tidemark.v1.FlushArchiveResponse
-	41, // 43: tidemark.v1.Cluster.ScrubArchive:output_type -> tidemark.v1.ScrubArchiveResponse
-	31, // [31:44] is the sub-list for method output_type
-	18, // [18:31] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	18, // 9: tidemark.v1.MemberInfo.costly_conditions:type_name -> tidemark.v1.CostlyCondition
+	17, // 10: tidemark.v1.MemberInfo.operations:type_name -> tidemark.v1.Operation
+	21, // 11: tidemark.v1.CompareReplicasResponse.replicas:type_name -> tidemark.v1.ReplicaDigest
+	24, // 12: tidemark.v1.GetActivityResponse.minutes:type_name -> tidemark.v1.ActivityMinute
+	29, // 13: tidemark.v1.ListConnectionsResponse.connections:type_name -> tidemark.v1.ClientConnection
+	30, // 14: tidemark.v1.ClientConnection.readers:type_name -> tidemark.v1.ConnectedReader
+	2,  // 15: tidemark.v1.ArchiveStatus.state:type_name -> tidemark.v1.ArchiveState
+	34, // 16: tidemark.v1.ArchiveStatus.windows:type_name -> tidemark.v1.ArchiveWindow
+	34, // 17: tidemark.v1.StartArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
+	34, // 18: tidemark.v1.ScrubArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
+	12, // 19: tidemark.v1.Cluster.GetClusterInfo:input_type -> tidemark.v1.GetClusterInfoRequest
+	14, // 20: tidemark.v1.Cluster.GetNodeState:input_type -> tidemark.v1.GetNodeStateRequest
+	22, // 21: tidemark.v1.Cluster.GetActivity:input_type -> tidemark.v1.GetActivityRequest
+	19, // 22: tidemark.v1.Cluster.CompareReplicas:input_type -> tidemark.v1.CompareReplicasRequest
+	5,  // 23: tidemark.v1.Cluster.ChangeMembers:input_type -> tidemark.v1.ChangeMembersRequest
+	3,  // 24: tidemark.v1.Cluster.Scrub:input_type -> tidemark.v1.ScrubRequest
+	25, // 25: tidemark.v1.Cluster.Drain:input_type -> tidemark.v1.DrainRequest
+	27, // 26: tidemark.v1.Cluster.ListConnections:input_type -> tidemark.v1.ListConnectionsRequest
+	31, // 27: tidemark.v1.Cluster.GetDiagnostics:input_type -> tidemark.v1.GetDiagnosticsRequest
+	35, // 28: tidemark.v1.Cluster.StartArchive:input_type -> tidemark.v1.StartArchiveRequest
+	37, // 29: tidemark.v1.Cluster.StopArchive:input_type -> tidemark.v1.StopArchiveRequest
+	39, // 30: tidemark.v1.Cluster.FlushArchive:input_type -> tidemark.v1.FlushArchiveRequest
+	41, // 31: tidemark.v1.Cluster.ScrubArchive:input_type -> tidemark.v1.ScrubArchiveRequest
+	13, // 32: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
+	15, // 33: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
+	23, // 34: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
+	20, // 35: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
+	6,  // 36: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
+	4,  // 37: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
+	26, // 38: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
+	28, // 39: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
+	32, // 40: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
+	36, // 41: tidemark.v1.Cluster.StartArchive:output_type -> tidemark.v1.StartArchiveResponse
+	38, // 42: tidemark.v1.Cluster.StopArchive:output_type -> tidemark.v1.StopArchiveResponse
+	40, // 43: tidemark.v1.Cluster.FlushArchive:output_type -> tidemark.v1.FlushArchiveResponse
+	42, // 44: tidemark.v1.Cluster.ScrubArchive:output_type -> tidemark.v1.ScrubArchiveResponse
+	32, // [32:45] is the sub-list for method output_type
+	19, // [19:32] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_cluster_proto_init() }
@@ -3377,13 +3480,14 @@ func file_tidemark_v1_cluster_proto_init() {
 	}
 	file_tidemark_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
 	file_tidemark_v1_cluster_proto_msgTypes[13].OneofWrappers = []any{}
+	file_tidemark_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_cluster_proto_rawDesc), len(file_tidemark_v1_cluster_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

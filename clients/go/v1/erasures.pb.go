@@ -449,7 +449,8 @@ type ErasureReport struct {
 	Changed *ErasureCounts `protobuf:"bytes,5,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Further names that the erasure covers because schemas link them to those of the request, such as `inbox of Registered`. At most 1,000.
 	OtherNames []string `protobuf:"bytes,6,rep,name=other_names,json=otherNames,proto3" json:"other_names,omitempty"`
-	// Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow.
+	// Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow, and about places that this
+	// call did not search.
 	Warnings []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// False from a release below feature level 24.
 	FollowsRenames bool `protobuf:"varint,8,opt,name=follows_renames,json=followsRenames,proto3" json:"follows_renames,omitempty"`

@@ -29,7 +29,7 @@ const (
 //
 // Removes fields from stored events; see docs/operations/erasure.md.
 type ErasuresClient interface {
-	// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
+	// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It may read the whole
 	// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
 	Erase(ctx context.Context, in *EraseRequest, opts ...grpc.CallOption) (*EraseResponse, error)
 	// Lists the erasures in the boundaries that the caller manages, the newest first.
@@ -70,7 +70,7 @@ func (c *erasuresClient) ListErasures(ctx context.Context, in *ListErasuresReque
 //
 // Removes fields from stored events; see docs/operations/erasure.md.
 type ErasuresServer interface {
-	// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
+	// Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It may read the whole
 	// boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
 	Erase(context.Context, *EraseRequest) (*EraseResponse, error)
 	// Lists the erasures in the boundaries that the caller manages, the newest first.

@@ -6,7 +6,7 @@ use tidemark_proto::{
     ApiError,
     text::{
         figures::{bytes, grouped},
-        health, scrub,
+        health, operations, scrub,
     },
     v1::{self, MemberInfo, Role, change_members_request},
 };
@@ -49,6 +49,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
         div #members data-refresh {
             p { (summary(visit, &cluster)) }
             @if let Some(progress) = scrub::progress(&cluster).filter(|_| !health::lacks_permission(&cluster)) { p.notice { "The " (progress) "." } }
+            @for running in operations::of_cluster(&cluster) { p.notice { (running) } }
             (problems::list(problems::of_cluster(&cluster, visit.node.wall_clock_ms)))
             (MEMBERS.of(cluster.members.iter().map(|member| row(visit, &cluster, member)), "This node knows no members yet."))
             (archive::section(&cluster, visit.node.wall_clock_ms))

@@ -62,7 +62,7 @@ const LATER_METHODS: [&str; 21] = [
     "stop_archive",
 ];
 
-const LATER_PEER_METHODS: [&str; 2] = ["administer", "probe"];
+const LATER_PEER_METHODS: [&str; 3] = ["administer", "offer_files", "probe"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut directories = env::args_os().skip(1).map(PathBuf::from);
@@ -178,6 +178,7 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
     tonic_prost_build::configure()
         .bytes(".")
         .skip_debug(SECRETS)
+        .message_attribute(".tidemark.v1.Position", "#[derive(PartialOrd, Ord)]")
         // prost omits them beside a list of messages, which this one got after it was published (ADR 027).
         .message_attribute(".tidemark.v1.GetServerInfoResponse", "#[derive(Eq, Hash)]")
         .extern_path(".tidemark.v1.EventBatch", "crate::v1::EventBatch")

@@ -55,7 +55,8 @@ pub fn scheduled_ndjson(event: &Event) -> String {
     format!("{line},\"deliver_at_ms\":{}}}", event.date_created.as_ref().map_or(0, milliseconds))
 }
 
-fn milliseconds(at: &prost_types::Timestamp) -> i128 {
+/// Since 1970.
+pub fn milliseconds(at: &prost_types::Timestamp) -> i128 {
     i128::from(at.seconds) * 1_000 + i128::from(at.nanos / 1_000_000)
 }
 

@@ -250,6 +250,12 @@ fn replica(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<Prob
         let what = format!("the disk of node {id} is unhealthy: {}", member.disk_problem);
         return problem(what, "Check its volume. The node catches up by itself once the disk recovers.");
     }
+    if member.snapshot_needs_bytes > 0 {
+        let needed = super::figures::bytes(member.snapshot_needs_bytes);
+        let what =
+            format!("node {id} has no room for a snapshot: it needs {needed} beyond limits.min_free_bytes");
+        return problem(what, "Enlarge its disk, or replace the node with an empty one.");
+    }
     if let Some(percent) = member.indexed_percent {
         if member.lag_entries <= LAG_ENTRIES {
             let what = format!("node {id} builds its indexes ({percent}%), and takes no clients yet");

@@ -12,6 +12,7 @@ pub mod groups;
 pub mod health;
 pub mod index;
 pub mod invisible;
+pub mod operations;
 pub mod retention;
 pub mod scrub;
 pub mod times;

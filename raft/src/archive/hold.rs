@@ -10,7 +10,7 @@ use tidemark_state_machine::{
 use tidemark_storage::Db;
 use tokio::sync::watch;
 
-use crate::{Handle, machine::Replica, space::Space};
+use crate::{Handle, machine::Replica, scrub::in_place::room_to_leave, space::Space};
 
 pub(crate) struct Hold {
     row: watch::Sender<ArchiveRow>,
@@ -42,11 +42,11 @@ impl Replica {
             return Some(upto);
         };
         let (db, held_bytes) = (self.databases.current(), self.log.bytes_after(archived));
-        let database_bytes = self.environment.blocking(move || db.disk_bytes()).await.unwrap_or(0);
+        let scrub_bytes = self.environment.blocking(move || room_to_leave(&*db)).await.unwrap_or(0);
         let why = if held_bytes > self.archive.bytes_max.load(Relaxed) {
             "they exceed archive.max_log_bytes"
-        } else if space.is_low() || database_bytes > space.room_bytes() {
-            "the disk has no room for a second database"
+        } else if space.is_low() || scrub_bytes > space.room_bytes() {
+            "the disk has no room for a scrub"
         } else {
             return Some(archived).filter(|archived| *archived > self.log.purged_index().unwrap_or(0));
         };

@@ -59,6 +59,11 @@ impl Keys {
         if keys.is_empty() { Err("it has no key".to_owned()) } else { Ok(Self(keys)) }
     }
 
+    /// The id of the key that encrypts.
+    pub(super) fn current_id(&self) -> u64 {
+        id_of(&self.0[0])
+    }
+
     pub(super) fn find(&self, id: u64) -> Result<&[u8; 32], Damage> {
         self.0.iter().find(|key| id_of(key) == id).ok_or(Damage::Key(id))
     }

@@ -9,11 +9,13 @@ mod hold;
 mod keys;
 mod listing;
 mod objects;
+mod parts;
 mod plan;
 mod reach;
 mod record;
 mod replay;
 mod restore;
+mod sharing;
 mod standby;
 mod standby_file;
 #[cfg(test)]

@@ -56,6 +56,7 @@ pub struct Archive {
     pub(super) site: Option<[u8; 16]>,
     pub(super) place: String,
     pub(super) operator: String,
+    pub(super) part_bytes: usize,
 }
 
 /// What identifies an object as it is stored.
@@ -88,6 +89,7 @@ impl Archive {
             site: None,
             place: String::new(),
             operator: String::new(),
+            part_bytes: super::record::OBJECT_BYTES,
         }
     }
 
@@ -125,6 +127,12 @@ impl Archive {
     #[must_use]
     pub fn with_operator(self, operator: String) -> Self {
         Self { operator, ..self }
+    }
+
+    /// The same archive, whose new bases have parts of up to this many bytes of rows.
+    #[must_use]
+    pub fn with_part_bytes(self, part_bytes: usize) -> Self {
+        Self { part_bytes, ..self }
     }
 
     /// Whether the store responds within the patience.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use tidemark_proto::record::ArchiveCursor;
 
-use super::{Archive, Damage, Error, Result, Tip, base, record};
+use super::{Archive, Damage, Error, Result, Tip, base, parts, record};
 
 impl Archive {
     /// Reads every object that a standby at `cursor` still needs.
@@ -25,7 +25,7 @@ impl Archive {
             }
         }
         self.check_chain(base.record, base.record_hash.clone(), end).await?;
-        self.read_base(base, |_| Ok(())).await.map(drop)
+        self.check_base(base).await.map(drop)
     }
 
     async fn check_chain(&self, after: u64, hash: Bytes, end: u64) -> Result<()> {
@@ -40,10 +40,15 @@ impl Archive {
     pub async fn check_listed(&self, tip: &Tip) -> Result<()> {
         let Some(base) = tip.manifest.bases.last() else { return Ok(()) };
         let end = tip.end_of(base).record;
-        let parts = (1..=base.parts).map(|part| base::part_name(base, part));
+        let parts = self.objects_of(base).await?.into_iter();
         let mut missing = BTreeSet::from_iter(parts.chain((base.record + 1..=end).map(record::name)));
-        for (folder, last) in [(base::FOLDER, base.record), (record::FOLDER, end)] {
-            let listed = self.list(folder, base.record, last).try_for_each(|name| {
+        let of_base = if parts::is_shared(base) {
+            (parts::FOLDER, 0, base.record)
+        } else {
+            (base::FOLDER, base.record, base.record)
+        };
+        for (folder, first, last) in [of_base, (record::FOLDER, base.record, end)] {
+            let listed = self.list(folder, first, last).try_for_each(|name| {
                 missing.remove(&name);
                 ready(Ok(()))
             });

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt;
 use tidemark_proto::record::{ArchiveBase, ArchiveCursor};
-use tidemark_state_machine::{
-    StateDigest, StateMachine, digest::digest, index::backfill::IndexBackfill, seeded,
-};
+use tidemark_state_machine::{StateDigest, StateMachine, index::backfill::IndexBackfill, seeded};
 use tidemark_storage::{Db, Durability};
 
 use super::{
@@ -15,7 +13,7 @@ use super::{
     record::{self, Record},
 };
 use crate::{
-    Progress,
+    Operation, Operations, Progress,
     machine::{CHUNK_ENTRIES, chunk::Source, read_progress},
     types::Entry,
 };
@@ -79,11 +77,15 @@ impl Replay {
         level_max: u32,
     ) -> Result<Self> {
         if base.feature_level > level_max {
-            return Err(Damage::Level(base.feature_level).of(base::part_name(base, 1)));
+            return Err(Damage::Level(base.feature_level).of(base::first_name(base)));
         }
+        let mut rows = archive.open_base(base).await?;
+        let header = rows.header().clone();
+        db.expect_state(header.feature_level, header.event_bytes)?;
         let mut load = Arc::clone(&db).bulk_load()?;
-        let put = |rows: Vec<_>| Ok(rows.into_iter().try_for_each(|(key, value)| load.put(key, value))?);
-        let (header, _) = archive.read_base(base, put).await?;
+        while let Some(rows) = rows.next().await? {
+            rows.into_iter().try_for_each(|(key, value)| load.put(key, value))?;
+        }
         load.finish()?;
         let timeline = tip.manifest.timelines.iter().find(|timeline| timeline.id == base.timeline);
         let cursor = ArchiveCursor {
@@ -116,7 +118,7 @@ impl Replay {
 
     /// The digest that every replica had at this entry.
     pub fn digest(&self) -> Result<StateDigest> {
-        Ok(digest(&*self.db.snapshot()?)?)
+        Ok(Operations::default().digest(&*self.db.snapshot()?)?)
     }
 
     /// Applies records up to `last`, and returns whether it has reached `stop`.
@@ -128,11 +130,14 @@ impl Replay {
         report: &(dyn Fn(Progress) + Sync),
     ) -> Result<bool> {
         let mut records = archive.records(self.cursor.record + 1..=last);
+        // Only the end is known in advance, so an earlier restore point comes sooner than announced.
+        let operation = Operation::begin("replays the log", last.saturating_sub(self.cursor.record));
         while stop != Stop::Index(self.progress.index()) {
             let Some(record) = records.next().await else { return Ok(false) };
             if !(seeded!(SkipsRecord) && record.is_err()) && self.apply(&record?, stop)? {
                 break;
             }
+            operation.add(1);
             report(self.progress);
         }
         Ok(true)

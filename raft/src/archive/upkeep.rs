@@ -1,16 +1,24 @@
 //! What each replica does for itself, on a replayed state: building indexes and scrubbing files. The functions block on disk.
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tidemark_state_machine::{
+    counters,
     index::backfill::IndexBackfill,
     scrub::{Scrubs, has_leftovers},
 };
-use tidemark_storage::{Batch, Db, Durability, KeyRange, metadata, tables};
+use tidemark_storage::{Batch, Db, Durability, KeyRange, files::RewriteStep, metadata, tables};
 
 use super::{Replay, Result};
-use crate::{backup::restore::INDEX_ROWS, database::Databases};
+use crate::{
+    Operation,
+    backup::restore::INDEX_ROWS,
+    database::{Databases, Fresh},
+    scrub::in_place::{REWRITES, rewritable},
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Replay {
     /// Takes one step of building indexes, or of removing dropped ones. False: no work was left.
@@ -44,19 +52,45 @@ impl Replay {
         Ok(())
     }
 
-    /// Replaces the current database of `databases`, which is this state, by a copy whose files have no removed data.
+    /// Replaces the current database of `databases`, which is this state, by one whose files have no removed data.
     pub(super) fn scrub(&mut self, databases: &Databases) -> Result<()> {
+        let fresh = match self.rewrite(databases)? {
+            Some(fresh) => fresh,
+            None => self.copy(databases)?,
+        };
+        databases.switch(fresh)?;
+        self.db = databases.current();
+        databases.destroy_replaced()?;
+        self.note_new_files()
+    }
+
+    /// Nothing if the rows have to be copied.
+    fn rewrite(&self, databases: &Databases) -> Result<Option<Fresh>> {
+        let Some(files) = rewritable(&*self.db)? else { return Ok(None) };
+        let (mut rewrite, operation) = (files.rewrite(), Operation::begin(REWRITES, 0));
+        loop {
+            match rewrite.step()? {
+                RewriteStep::Done => return Ok(Some(databases.checkpoint_fresh(&*files)?)),
+                RewriteStep::Rewrote { bytes, left_bytes } => {
+                    operation.expect(bytes + left_bytes);
+                    operation.add(bytes);
+                }
+                RewriteStep::WaitsForViews | RewriteStep::WaitsForEngine => std::thread::sleep(POLL_INTERVAL),
+                _ => return Ok(None),
+            }
+        }
+    }
+
+    fn copy(&self, databases: &Databases) -> Result<Fresh> {
         let fresh = databases.create_fresh()?;
+        fresh.db.expect_state(self.progress().feature_level, counters::total(&*self.db)?.bytes)?;
         let (mut load, mut put) = (Arc::clone(&fresh.db).bulk_load()?, Ok(()));
         self.db.snapshot()?.copy(&KeyRange::ALL, &mut |key, value| {
             put = load.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
             if put.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         put.and_then(|()| load.finish())?;
-        databases.switch(fresh)?;
-        self.db = databases.current();
-        databases.destroy_replaced()?;
-        self.note_new_files()
+        Ok(fresh)
     }
 
     pub(super) fn note_new_files(&self) -> Result<()> {

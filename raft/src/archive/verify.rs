@@ -7,7 +7,7 @@ use tidemark_proto::record::ArchiveBase;
 use tidemark_state_machine::{StateDigest, command::FEATURE_LEVEL};
 use tidemark_storage::Db;
 
-use super::{Archive, Damage, Error, Replay, Result, Stop, Tip, base, plan::PATIENCE, record};
+use super::{Archive, Damage, Error, Replay, Result, Stop, Tip, base, parts, plan::PATIENCE, record};
 
 /// The search ends after this many problems.
 const PROBLEMS_MAX: usize = 100;
@@ -49,12 +49,16 @@ impl Archive {
         found.note(damage.map_or(Ok(()), Err))?;
         let archive = self.with_patience(PATIENCE);
         archive.verify_records(&tip, &mut found).await?;
+        // A shared part is older than the newest base that needs it.
+        let mut needed_by = BTreeMap::new();
         for bases in tip.runs() {
             let mut intact = Vec::new();
             for base in bases {
-                intact.extend(
-                    found.note(archive.read_base(base, |_| Ok(())).await)?.map(|(_, digest)| (base, digest)),
-                );
+                let checked = archive.check_base(base).await;
+                if let Err(Error::Object { name, .. }) = &checked {
+                    needed_by.insert(name.clone(), base.record);
+                }
+                intact.extend(found.note(checked)?.map(|digest| (base, digest)));
             }
             found.bases += intact.len() as u64;
             if let Some(new_database) = new_database {
@@ -63,8 +67,13 @@ impl Archive {
         }
         // The writer may have retired objects meanwhile.
         let first = archive.tip(tip.record.number).await.map_or(0, |now| now.manifest.first_record);
-        found.problems.retain(|name, _| match record::split_name(base::FOLDER, name) {
-            Some((number, _)) => number + 1 >= first,
+        let own_base = |name: &str| {
+            [base::FOLDER, parts::FOLDER]
+                .into_iter()
+                .find_map(|folder| Some(record::split_name(folder, name)?.0))
+        };
+        found.problems.retain(|name, _| match needed_by.get(name).copied().or_else(|| own_base(name)) {
+            Some(number) => number + 1 >= first,
             None => record::split_name(record::FOLDER, name).is_none_or(|(number, _)| number >= first),
         });
         // Only their existence matters, so their key may be gone.
@@ -116,7 +125,7 @@ impl Archive {
                     .await?;
                 match next {
                     Some((next, digest)) if *digest != replay.digest()? => {
-                        Err(Damage::Digest.of(base::part_name(next, 1)))
+                        Err(Damage::Digest.of(base::first_name(next)))
                     }
                     _ => Ok(replay),
                 }

@@ -3,12 +3,13 @@
 use std::{collections::BTreeSet, ops::ControlFlow};
 
 use bytes::Bytes;
-use tidemark_proto::record::{ArchiveBase, ArchiveManifest, ArchiveRecord, ArchivedErasure};
+use tidemark_proto::record::{ArchiveBase, ArchiveManifest, ArchiveRecord, ArchivedErasure, UnfinishedBase};
 use tidemark_state_machine::{Command, Fault, catalog::archive, erasure, scrub::has_leftovers, seeded};
 use tokio::sync::watch;
 
 use super::{
     Archive, Damage, Error, GROUP, Result, Tip,
+    parts::is_shared,
     record::{self, OBJECT_BYTES},
     tip::{EXPIRED_ERASURES_MAX, expire},
 };
@@ -51,14 +52,29 @@ pub enum Shipped {
 pub struct NewBase {
     base: ArchiveBase,
     encoder: Encoder,
+    reusable_lists: Vec<String>,
     /// The latest scrub of the archive that this base satisfies.
     pub scrub: u64,
 }
 
 impl NewBase {
-    /// Writes the parts, and returns their number. Records may be shipped meanwhile.
+    /// Writes the parts, and returns the number of new ones. Records may be shipped meanwhile.
     pub async fn write(self, raft: &Handle, archive: &Archive) -> Result<u64> {
-        archive.write_base(raft, &self.base, self.encoder).await
+        self.write_noting(raft, archive, |_| std::future::ready(Ok(()))).await
+    }
+
+    /// As [`write`](Self::write). From time to time, `note` has to call [`Writer::note_unfinished`].
+    pub async fn write_noting<F: Future<Output = Result<()>>>(
+        self,
+        raft: &Handle,
+        archive: &Archive,
+        note: impl Fn(UnfinishedBase) -> F,
+    ) -> Result<u64> {
+        if is_shared(&self.base) {
+            archive.write_shared(raft, (&self.base, self.encoder), self.reusable_lists, note).await
+        } else {
+            archive.write_base(raft, &self.base, self.encoder).await
+        }
     }
 }
 
@@ -203,16 +219,23 @@ impl Writer {
         };
         self.unfinished = Some(base.clone());
         self.catalog_changes.mark_changed();
-        Ok(Some(NewBase { base, encoder, scrub }))
+        Ok(Some(NewBase { base, encoder, reusable_lists: self.tip.reusable_lists(), scrub }))
+    }
+
+    /// Lets a successor reuse the parts that the base has so far.
+    pub async fn note_unfinished(&mut self, unfinished: UnfinishedBase) -> Result<()> {
+        self.append_manifest(ArchiveManifest { unfinished: Some(unfinished), ..self.tip.manifest.clone() })
+            .await
     }
 
     /// Lists the base in a manifest. If it satisfies a new `scrub`, everything older is retired.
     pub async fn finish_base(&mut self, parts: u64, scrub: u64) -> Result<()> {
-        let mut manifest = self.tip.manifest.clone();
+        let mut manifest = ArchiveManifest { unfinished: None, ..self.tip.manifest.clone() };
         if std::mem::replace(&mut manifest.scrubbed, scrub) < scrub {
             manifest.bases.clear();
         }
-        manifest.bases.extend(self.unfinished.clone().map(|base| ArchiveBase { parts, ..base }));
+        let complete = |base| if is_shared(&base) { base } else { ArchiveBase { parts, ..base } };
+        manifest.bases.extend(self.unfinished.clone().map(complete));
         self.append_manifest(self.under_policy(manifest)).await?;
         self.unfinished = None;
         Ok(())

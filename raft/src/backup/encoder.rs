@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use tidemark_state_machine::{Fault, counters};
+use tidemark_state_machine::{Fault, counters, read};
 use tidemark_storage::{BoundaryHash, contract::Snapshot};
 
 use super::{
@@ -11,7 +11,10 @@ use super::{
     frame::{self, Kind},
     point::Point,
 };
-use crate::{identity::Identity, snapshot::rows::Rows};
+use crate::{
+    identity::Identity,
+    snapshot::{block::BlockBuilder, rows::Rows},
+};
 
 /// A backup that is being written. It keeps its view of the database, and with it old data, until it is dropped.
 pub struct Encoder {
@@ -57,6 +60,8 @@ impl Encoder {
             events: events_total,
             boundary: boundary.unwrap_or_default().to_owned(),
             credentials: false,
+            feature_level: read::feature_level(&*view)?,
+            event_bytes: counted.bytes,
         };
         let rows = match hash {
             Some(hash) => Rows::of_boundary(view, hash),
@@ -72,8 +77,10 @@ impl Encoder {
     ///
     /// When the database cannot be read.
     pub fn again(view: Arc<dyn Snapshot>, header: Header, block_bytes: usize) -> Result<Self, Fault> {
-        let events_total = counters::total(&*view)?.events;
-        let next = Next::Header(Box::new(Header { events: events_total, ..header }));
+        let counters::Counters { events: events_total, bytes: event_bytes, .. } = counters::total(&*view)?;
+        let feature_level = read::feature_level(&*view)?;
+        let next =
+            Next::Header(Box::new(Header { events: events_total, event_bytes, feature_level, ..header }));
         Ok(Self { rows: Rows::new(view), block_bytes, events_total, next })
     }
 
@@ -115,6 +122,18 @@ impl Encoder {
             Next::Nothing => return Ok(None),
         };
         Ok(Some(bytes.freeze()))
+    }
+
+    /// The rows after the header, for a caller that chooses the blocks. Once it has taken all, the next bytes are the trailer.
+    pub(crate) fn rows(&mut self) -> &mut Rows {
+        &mut self.rows
+    }
+
+    /// The bytes of such a block in the file.
+    pub(crate) fn encode(block: BlockBuilder) -> Vec<u8> {
+        let mut bytes = BytesMut::new();
+        frame::put_record(&mut bytes, Kind::Block, &block.finish());
+        bytes.into()
     }
 
     /// Events in what was written so far.

@@ -24,7 +24,7 @@ use tidemark_storage::{
 
 use super::{ReadError, Reader};
 use crate::{
-    TokioRuntime, convert,
+    Operations, TokioRuntime, convert,
     database::Databases,
     environment::SystemRandom,
     error::StartError,
@@ -124,6 +124,7 @@ pub fn restore<R: Read>(
         return Err(Error::OneBoundary(backup.header().boundary.clone()));
     }
     let directory = NewDirectory::begin(target)?;
+    directory.databases.current().expect_state(backup.header().feature_level, backup.header().event_bytes)?;
     let mut load = directory.databases.current().bulk_load()?;
     while let Some(rows) = backup.next_rows()? {
         progress(backup.offset());
@@ -213,9 +214,10 @@ pub(crate) const INDEX_ROWS: usize = 4_096;
 
 fn build_indexes(db: &dyn Db) -> Result<(), Error> {
     tracing::info!("building the indexes");
-    let mut backfill = IndexBackfill::default();
+    let (mut backfill, operations, mut operation) = (IndexBackfill::default(), Operations::default(), None);
     while let Some(batch) = backfill.step(db, INDEX_ROWS)? {
         db.commit(batch, Durability::Buffered)?;
+        operations.note_index_step(&mut operation, db)?;
     }
     Ok(())
 }

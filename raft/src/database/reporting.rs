@@ -15,6 +15,7 @@ use tidemark_storage::{
         Visit,
     },
     error::{Error, Result},
+    files::Files,
 };
 use tokio::sync::watch;
 
@@ -64,6 +65,10 @@ impl ReportingDb {
         #[cfg(feature = "seeded-faults")]
         if tidemark_state_machine::seeded!(FailedSyncIgnored) {
             tidemark_storage::seeded_faults::FAILED_SYNC_IGNORED.store(true, Ordering::Relaxed);
+        }
+        #[cfg(feature = "seeded-faults")]
+        if tidemark_state_machine::seeded!(ScrubKeepsLastLevel) {
+            tidemark_storage::seeded_faults::LAST_LEVEL_KEPT.store(true, Ordering::Relaxed);
         }
         let reporter = Arc::new(FaultReporter { fault, is_retired: AtomicBool::new(false) });
         let listener = Arc::clone(&reporter);
@@ -127,6 +132,15 @@ impl Db for ReportingDb {
 
     fn is_flush_worthwhile(&self) -> bool {
         self.db.is_flush_worthwhile()
+    }
+
+    /// A rewrite reports through the listener, and the caller reports the errors of a checkpoint.
+    fn files(&self) -> Option<Arc<dyn Files>> {
+        self.db.files()
+    }
+
+    fn expect_state(&self, feature_level: u32, bytes: u64) -> Result<()> {
+        self.reporter.seen(self.db.expect_state(feature_level, bytes))
     }
 
     fn statistics(&self) -> Vec<(String, u64)> {

@@ -49,15 +49,21 @@ async fn round(
     has_caught_up: bool,
 ) -> Result<IndexBackfill, Fault> {
     let last_event_id = || replica.progress.borrow().last_event_id;
-    let mut pacer = Pacer::new(last_event_id());
+    let (mut pacer, mut operation) = (Pacer::new(last_event_id()), None);
     loop {
         let (is_low, pace) = (space.is_low(), pacer.pace(last_event_id(), Instant::now()));
         let is_urgent = replica.drain.lacks_indexes() && !is_low;
         backfill.set_removes_only(is_low);
         let (building, rows) = (Arc::clone(replica), if is_urgent { UNPACED_ROWS } else { pace.rows });
-        let step = move || building.fill_indexes(&mut backfill, rows).map(|took| (backfill, took));
+        let step = move || {
+            let (took, databases) = (building.fill_indexes(&mut backfill, rows)?, &building.databases);
+            if is_urgent && took.is_some() {
+                databases.operations.note_index_step(&mut operation, &*databases.current())?;
+            }
+            Ok::<_, Fault>((backfill, operation, took))
+        };
         let took;
-        (backfill, took) = replica.environment.blocking(step).await?;
+        (backfill, operation, took) = replica.environment.blocking(step).await?;
         replica.drain.set_building(is_urgent && took.is_some());
         match took {
             Some(_) if is_urgent => {}

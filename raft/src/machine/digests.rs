@@ -4,11 +4,10 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tidemark_proto::peer::GetDigestResponse;
-use tidemark_state_machine::digest;
 use tidemark_storage::contract::Snapshot;
 use tokio::sync::watch;
 
-use crate::{convert, environment::Environment, peer::PeerError, types::LogId};
+use crate::{Operations, convert, environment::Environment, peer::PeerError, types::LogId};
 
 /// Digests that are remembered; older ones are forgotten.
 const REMEMBERED: usize = 16;
@@ -56,6 +55,7 @@ impl Digests {
     pub(crate) fn compute(
         self: &Arc<Self>,
         environment: &Environment,
+        operations: Operations,
         digest_id: u64,
         applied: LogId,
         snapshot: Arc<dyn Snapshot>,
@@ -68,7 +68,8 @@ impl Digests {
         });
         let digests = Arc::clone(self);
         environment.executor.spawn_background(Box::new(move || {
-            let computed = digest::digest(&*snapshot)
+            let computed = operations
+                .digest(&*snapshot)
                 .map(|state| GetDigestResponse {
                     digest: Bytes::copy_from_slice(&state.hash),
                     applied: Some(convert::log_id_to_record(&applied)),

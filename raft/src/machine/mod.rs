@@ -252,7 +252,8 @@ impl Replica {
                 self.index_work.notify_one();
             }
             if let Some(digest_id) = digest {
-                self.digests.compute(&self.environment, digest_id, last, db.snapshot()?);
+                let operations = self.databases.operations.clone();
+                self.digests.compute(&self.environment, operations, digest_id, last, db.snapshot()?);
             }
         }
         Ok(applied)
@@ -272,7 +273,7 @@ impl Replica {
         let progress =
             received.database.db.snapshot().map_err(Fault::from).and_then(|view| read_progress(&*view));
         let progress = progress.map_err(io::Error::other)?;
-        // The received state has no index entries.
+        // Rows come without index entries, and the sender of files may still have been building its own.
         self.drain.set_lacks_indexes(true);
         self.switch(received.database, progress.index()).map_err(io::Error::other)?;
         *machine = StateMachine::new();
@@ -436,9 +437,10 @@ impl<RT: AsyncRuntime> RaftStateMachine<Types<RT>> for Machine<RT> {
         let replica = Arc::clone(&self.replica);
         let view =
             self.replica.environment.blocking(move || replica.view()).await.map_err(io::Error::other)?;
+        let databases = Arc::clone(&self.replica.databases);
         Ok(view.map(|(meta, snapshot)| openraft::storage::Snapshot {
             meta,
-            snapshot: SnapshotData::Source(Source { snapshot }),
+            snapshot: SnapshotData::Source(Source { snapshot, databases: Some(databases) }),
         }))
     }
 }
@@ -463,7 +465,10 @@ impl<RT: AsyncRuntime> RaftSnapshotBuilder<Types<RT>> for SnapshotBuilder<RT> {
         let view = built.await.map_err(io::Error::other)?;
         let (meta, snapshot) =
             view.ok_or_else(|| io::Error::other("nothing is applied, so there is no snapshot"))?;
-        Ok(openraft::storage::Snapshot { meta, snapshot: SnapshotData::Source(Source { snapshot }) })
+        Ok(openraft::storage::Snapshot {
+            meta,
+            snapshot: SnapshotData::Source(Source { snapshot, databases: None }),
+        })
     }
 }
 

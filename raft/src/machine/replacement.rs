@@ -3,10 +3,11 @@
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tidemark_state_machine::{Fault, seeded};
+use tidemark_state_machine::{Fault, counters, seeded};
 use tidemark_storage::{
     KeyRange,
     contract::{Batch, Db, Durability, Write},
+    files::Files,
     tables,
 };
 
@@ -65,6 +66,23 @@ impl Replica {
         }));
         Ok(())
     }
+
+    /// Switches to a checkpoint of the current database, which has these `files`.
+    pub(crate) fn switch_to_checkpoint(&self, files: &dyn Files) -> Result<(), ScrubError> {
+        // It leaves little for the flush of the checkpoint, for which apply waits.
+        self.flush()?;
+        self.between_chunks(|_| {
+            self.switch_after_scrub(self.databases.checkpoint_fresh(files).map_err(Fault::from)?)
+        })
+    }
+
+    fn switch_after_scrub(&self, fresh: Fresh) -> Result<(), ScrubError> {
+        if self.fault().is_some() {
+            return Err(ScrubError::Interrupted);
+        }
+        let index = self.progress.borrow().index();
+        Ok(self.switch(fresh, index)?)
+    }
 }
 
 /// What was committed to the database since the last step of its copy.
@@ -98,12 +116,15 @@ pub(crate) struct Replacement {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Step {
     pub(crate) copied_bytes: usize,
+    pub(crate) copied_events: u64,
     pub(crate) backlog_bytes: usize,
 }
 
 impl Replacement {
     pub(crate) fn begin(replica: Arc<Replica>) -> Result<Self, Fault> {
         let fresh = replica.databases.create_fresh()?;
+        let feature_level = replica.progress.borrow().feature_level;
+        fresh.db.expect_state(feature_level, counters::total(&*replica.databases.current())?.bytes)?;
         replica.between_chunks(|_| *replica.copy_backlog.lock() = Some(CopyBacklog::default()));
         Ok(Self { rest: Some(KeyRange::ALL), fresh, copying: Copying(replica) })
     }
@@ -129,7 +150,7 @@ impl Replacement {
                 latest.insert(key, value);
             }
         }
-        let (mut batch, mut copied_bytes) = (Batch::new(), 0);
+        let (mut batch, mut copied_bytes, mut copied_events) = (Batch::new(), 0, 0);
         for (key, value) in latest {
             match value {
                 Some(value) => batch.put(key.clone(), value.clone()),
@@ -142,6 +163,7 @@ impl Replacement {
             let copied = view.copy(&rest, &mut |key, value| {
                 batch.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
                 copied_bytes += key.len() + value.len();
+                copied_events += u64::from(key.first() == Some(&tables::EVENTS));
                 if copied_bytes < bytes {
                     return ControlFlow::Continue(());
                 }
@@ -151,7 +173,7 @@ impl Replacement {
             copied.map_err(Fault::from)?;
         }
         self.fresh.db.commit(batch, Durability::Buffered).map_err(Fault::from)?;
-        Ok(Step { copied_bytes, backlog_bytes: backlog.bytes })
+        Ok(Step { copied_bytes, copied_events, backlog_bytes: backlog.bytes })
     }
 
     /// Takes the backlog over, and puts the copy on stable storage.
@@ -167,11 +189,7 @@ impl Replacement {
         let replica = Arc::clone(&self.copying.0);
         replica.between_chunks(|_| {
             self.flush()?;
-            if replica.fault().is_some() {
-                return Err(ScrubError::Interrupted);
-            }
-            let index = replica.progress.borrow().index();
-            Ok(replica.switch(self.fresh, index)?)
+            replica.switch_after_scrub(self.fresh)
         })
     }
 }

@@ -32,12 +32,12 @@ use tokio::{sync::Notify, time::Instant};
 
 use super::{commit_notices, messages, stall::Sending};
 use crate::{
-    catch_up::CatchUps,
+    catch_up::{CatchUps, Transfer},
     counters::RaftCounters,
     environment::Environment,
     log::LogHandle,
     peer::{Lane, Peer, PeerAddress, PeerError},
-    snapshot::{self, SnapshotData},
+    snapshot::{self, SnapshotData, send_files},
     types::{Member, NodeId, Types, Vote},
 };
 
@@ -241,6 +241,34 @@ impl<RT: AsyncRuntime> Connection<RT> {
         Ok(results.boxed())
     }
 
+    /// Sends files if the member takes them, and rows otherwise. `limit` is for a standstill.
+    async fn send_snapshot(
+        &self,
+        source: snapshot::Source,
+        header: snapshot::Header,
+        transfer: &Transfer,
+        limit: Duration,
+    ) -> Result<peer::InstallSnapshotResponse, PeerError> {
+        let Shared { environment, snapshot: options, contacts, control_timeout, .. } = &self.shared;
+        // The links of a checkpoint keep the files that compactions replace.
+        let agreement = if contacts.space.is_low() {
+            None
+        } else {
+            send_files::offer(environment, &*self.peer, &source, &header, *control_timeout).await?
+        };
+        let (chunks, checking) = match agreement {
+            Some(agreement) => {
+                drop(source);
+                transfer.agree();
+                agreement.send(environment.clone(), header, options, Arc::clone(&contacts.space)).await?
+            }
+            None => (snapshot::send(environment.clone(), source, header, options), Duration::ZERO),
+        };
+        let sending = Sending::begin();
+        let installing = self.peer.install_snapshot(transfer.watch(sending.watch(chunks)));
+        sending.within(limit + checking, installing).await.unwrap_or(Err(PeerError::TimedOut))
+    }
+
     async fn heartbeat(
         &mut self,
         request: AppendEntriesRequest<Types<RT>>,
@@ -358,16 +386,13 @@ impl<RT: AsyncRuntime> NetSnapshot<Types<RT>> for Connection<RT> {
             meta_log_id: snapshot.meta.last_log_id,
             membership: snapshot.meta.last_membership,
         };
-        let chunks = snapshot::send(self.shared.environment.clone(), source, header, &self.shared.snapshot);
-        let (limit, sending) = (option.hard_ttl(), Sending::begin());
-        let chunks = transfer.watch(sending.watch(chunks));
+        let limit = option.hard_ttl();
         let answer = tokio::select! {
-            answer = sending.within(limit, self.peer.install_snapshot(chunks)) => answer,
+            answer = self.send_snapshot(source, header, &transfer, limit) => answer,
             closed = cancel => return Err(closed.into()),
         };
         let target = self.target;
         let answer = answer
-            .ok_or_else(|| self.timed_out(RPCTypes::InstallSnapshot, limit))?
             .inspect_err(
                 |error| tracing::warn!(target_node = target, %error, "a member did not accept a snapshot"),
             )

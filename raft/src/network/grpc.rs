@@ -214,6 +214,13 @@ impl Peer for Stub {
         self.client()?.transfer_leader(request).await.map(Response::into_inner).map_err(from_status)
     }
 
+    async fn offer_files(
+        &self,
+        request: peer::OfferFilesRequest,
+    ) -> Result<peer::OfferFilesResponse, PeerError> {
+        self.client()?.offer_files(request).await.map(Response::into_inner).map_err(from_status)
+    }
+
     async fn install_snapshot(
         &self,
         chunks: Stream<peer::SnapshotChunk>,
@@ -393,6 +400,13 @@ impl peer::peer_server::Peer for GrpcService {
         request: Request<peer::TransferLeaderRequest>,
     ) -> Result<Response<peer::TransferLeaderResponse>, Status> {
         reply(self.peer.transfer_leader(self.admit(request)?).await)
+    }
+
+    async fn offer_files(
+        &self,
+        request: Request<peer::OfferFilesRequest>,
+    ) -> Result<Response<peer::OfferFilesResponse>, Status> {
+        reply(self.peer.offer_files(self.admit(request)?).await)
     }
 
     async fn install_snapshot(

@@ -369,6 +369,13 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         Ok(messages::transfer_answer::<RT>(answer))
     }
 
+    async fn offer_files(
+        &self,
+        request: peer::OfferFilesRequest,
+    ) -> Result<peer::OfferFilesResponse, PeerError> {
+        self.receiver.answer_offer(&self.environment, request).await
+    }
+
     async fn install_snapshot(
         &self,
         chunks: Stream<peer::SnapshotChunk>,

@@ -47,6 +47,11 @@ impl BlockBuilder {
         self.rows.len()
     }
 
+    /// The BLAKE3 of the rows as they are encoded.
+    pub(crate) fn hash(&self) -> Bytes {
+        Bytes::copy_from_slice(blake3::hash(&self.rows).as_bytes())
+    }
+
     pub(crate) fn finish(self) -> peer::SnapshotBlock {
         let compressed = Bytes::from(lz4_flex::block::compress(&self.rows));
         peer::SnapshotBlock {

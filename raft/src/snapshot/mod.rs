@@ -3,16 +3,20 @@
 //! Nothing is stored: a snapshot is a view of the database that is encoded while it is sent. Rows that a replica
 //! derives for itself (index rows, `local/`) stay out. The receiver builds a fresh database beside its own and
 //! switches to it only when every row is there and the digest agrees.
+//!
+//! Members with the same engine and release exchange the files of a checkpoint instead, if the engine has them (ADR 063).
 
 pub(crate) mod block;
 mod rate_limit;
 mod receive;
 pub(crate) mod rows;
 mod send;
+pub(crate) mod send_files;
 
 use std::sync::Arc;
 
-use tidemark_storage::contract::Snapshot;
+use tidemark_state_machine::command::FEATURE_LEVEL;
+use tidemark_storage::contract::{Db, Snapshot};
 
 pub use block::BlockError;
 pub use rate_limit::RateLimit;
@@ -20,13 +24,21 @@ pub(crate) use rate_limit::transfer_time;
 pub(crate) use receive::{Received, Receiver, Reception};
 pub(crate) use send::send;
 
-use crate::types::{LogId, StoredMembership, Vote};
+use crate::{
+    database::Databases,
+    types::{LogId, StoredMembership, Vote},
+};
 
 #[doc(hidden)]
 pub use RateLimit as Pace;
 
 /// Version of the stream's format.
 pub(crate) const FORMAT_VERSION: u32 = 1;
+
+/// Members with the same text can open each other's files. Nothing if `db` has none to share. Blocks on disk.
+fn file_format(db: &dyn Db) -> Option<String> {
+    db.files().map(|_| format!("{} {} {FEATURE_LEVEL}", db.engine(), env!("CARGO_PKG_VERSION")))
+}
 
 /// How snapshots are sent.
 #[derive(Clone, Debug)]
@@ -48,9 +60,12 @@ pub enum SnapshotData {
 /// A view of the state at one applied log id.
 pub struct Source {
     pub(crate) snapshot: Arc<dyn Snapshot>,
+    /// Where a checkpoint of this state or a later one comes from.
+    pub(crate) databases: Option<Arc<Databases>>,
 }
 
 /// What a stream begins with.
+#[derive(Clone)]
 pub(crate) struct Header {
     pub(crate) cluster_id: [u8; 16],
     pub(crate) group_id: u32,

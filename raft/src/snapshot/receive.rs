@@ -1,6 +1,12 @@
 //! The receiver: builds a fresh database from a stream and hands it over only when it is complete.
 
-use std::{sync::Arc, time::Duration};
+mod files;
+mod incoming;
+
+use std::{
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -17,18 +23,19 @@ use tidemark_storage::{
     tables,
 };
 use tokio::{
-    sync::{MutexGuard, watch},
+    sync::{MutexGuard, Notify, watch},
     time::Instant,
 };
 use tokio_util::sync::CancellationToken;
 
 use super::{FORMAT_VERSION, block};
 use crate::{
-    convert,
+    Operation, convert,
     database::{Databases, Fresh},
     environment::Environment,
     peer::{PeerError, Stream},
     progress::Progress,
+    space::Space,
     types::{CommittedLeaderId, LogId, Membership, Vote},
 };
 
@@ -70,7 +77,33 @@ pub(crate) struct Receiver {
     last_sender: Mutex<Sender>,
     /// One at a time: there is one directory beside the current one.
     busy: tokio::sync::Mutex<()>,
+    space: Arc<Space>,
+    /// The room that the latest files needed, and when this member lacked it.
+    shortage: Mutex<Option<(u64, Instant)>>,
+    /// Files were unusable, so this process takes only rows.
+    distrusts_files: AtomicBool,
+    has_incoming: Arc<Notify>,
 }
+
+/// What follows the header.
+struct Chunks {
+    stream: Stream<SnapshotChunk>,
+    is_overtaken: CancellationToken,
+}
+
+impl Chunks {
+    async fn next(&mut self) -> Result<Part, PeerError> {
+        let chunk = tokio::select! {
+            biased;
+            () = self.is_overtaken.cancelled() => return Err(overtaken()),
+            chunk = self.stream.next() => chunk,
+        };
+        let ended = || refused("a snapshot stream without a trailer: the sender stopped in the middle");
+        chunk.and_then(|chunk| chunk.part).ok_or_else(ended)
+    }
+}
+
+const RECEIVES: &str = "receives a snapshot";
 
 /// How long the last block of an abandoned snapshot may still take to reach the database.
 const LAST_BLOCK: Duration = Duration::from_secs(2);
@@ -96,9 +129,21 @@ impl Receiver {
         cluster_id: [u8; 16],
         group_id: u32,
         applied: watch::Receiver<Progress>,
+        space: Arc<Space>,
     ) -> Self {
-        let (last_sender, busy) = (Mutex::default(), tokio::sync::Mutex::default());
-        Self { databases, cluster_id, group_id, applied, last_sender, busy }
+        let (last_sender, busy, shortage, distrusts_files, has_incoming) = Default::default();
+        Self {
+            databases,
+            cluster_id,
+            group_id,
+            applied,
+            last_sender,
+            busy,
+            space,
+            shortage,
+            distrusts_files,
+            has_incoming,
+        }
     }
 
     /// Reads a whole stream. A snapshot that is older than this replica, of another cluster, incomplete or
@@ -108,10 +153,10 @@ impl Receiver {
         environment: &Environment,
         mut chunks: Stream<SnapshotChunk>,
     ) -> Result<Reception, PeerError> {
-        let Some(Part::Header(header)) = chunks.next().await.and_then(|chunk| chunk.part) else {
+        let Some(Part::Header(mut header)) = chunks.next().await.and_then(|chunk| chunk.part) else {
             return Err(refused("a snapshot stream that does not begin with a header"));
         };
-        let (vote, meta) = self.check(header)?;
+        let (vote, meta) = self.check(&header)?;
         if meta.last_log_id <= self.applied.borrow().log_id {
             return Ok(Reception::AlreadyApplied { vote });
         }
@@ -120,27 +165,44 @@ impl Receiver {
             last_log_id = meta.last_log_id.as_ref().map(tracing::field::display),
             "receiving a snapshot"
         );
-        let database = self.create_database(environment).await?;
-        let mut loading = Loading::begin(environment, &database).await?;
+        let mut chunks = Chunks { stream: chunks, is_overtaken };
+        let database = match header.files.take() {
+            Some(files) => self.receive_files(environment, files, header.events, &mut chunks).await?,
+            None => self.receive_rows(environment, &header, &mut chunks).await?,
+        };
+        check_applied(environment, &database, &meta).await?;
+        Ok(Reception::Complete(Box::new(Received { vote, meta, database })))
+    }
+
+    async fn receive_rows(
+        &self,
+        environment: &Environment,
+        &SnapshotHeader { feature_level, events, event_bytes, .. }: &SnapshotHeader,
+        chunks: &mut Chunks,
+    ) -> Result<Fresh, PeerError> {
+        *self.shortage.lock() = None;
+        let create = move |databases: &Databases| {
+            databases.destroy_incoming()?;
+            let fresh = databases.create_fresh()?;
+            fresh.db.expect_state(feature_level, event_bytes).map(|()| fresh)
+        };
+        let database = self.in_fresh_directory(environment, create).await?;
+        // An earlier release does not say how many events it sends.
+        let operation = (events > 0).then(|| self.databases.operations.begin(RECEIVES, events));
+        let mut loading = Loading::begin(environment, &database, operation).await?;
         loop {
-            let chunk = tokio::select! {
-                biased;
-                () = is_overtaken.cancelled() => return Err(overtaken()),
-                chunk = chunks.next() => chunk,
-            };
-            let Some(chunk) = chunk else { break };
-            match chunk.part {
-                Some(Part::Block(block)) => loading = loading.add(environment, block).await?,
-                Some(Part::Trailer(trailer)) => {
+            match chunks.next().await? {
+                Part::Block(block) => loading = loading.add(environment, block).await?,
+                Part::Trailer(trailer) => {
                     loading.finish(environment, &trailer).await?;
-                    check_applied(environment, &database, &meta).await?;
                     tracing::info!(rows = trailer.row_count, "received a snapshot");
-                    return Ok(Reception::Complete(Box::new(Received { vote, meta, database })));
+                    return Ok(database);
                 }
-                Some(Part::Header(_)) | None => return Err(refused("a second header in a snapshot stream")),
+                Part::Header(_) | Part::Piece(_) => {
+                    return Err(refused("a second header in a snapshot stream"));
+                }
             }
         }
-        Err(refused("a snapshot stream without a trailer: the sender stopped in the middle"))
     }
 
     /// Waits until no other snapshot is being received. One of the same leader or of an earlier one is given up: that leader
@@ -164,11 +226,16 @@ impl Receiver {
         Some((self.busy.try_lock().ok()?, is_overtaken))
     }
 
-    async fn create_database(&self, environment: &Environment) -> Result<Fresh, PeerError> {
+    /// Runs `job` once an abandoned snapshot has let go of the directory.
+    async fn in_fresh_directory<T: Send + 'static>(
+        &self,
+        environment: &Environment,
+        job: impl Fn(&Databases) -> Result<T, Error> + Copy + Send + 'static,
+    ) -> Result<T, PeerError> {
         let give_up = Instant::now() + LAST_BLOCK;
         loop {
             let databases = Arc::clone(&self.databases);
-            match environment.blocking(move || databases.create_fresh()).await {
+            match environment.blocking(move || job(&databases)).await {
                 Err(Error::Usage(Usage::InUse(_))) if Instant::now() < give_up => {
                     tokio::time::sleep(LAST_BLOCK_POLL).await;
                 }
@@ -177,7 +244,7 @@ impl Receiver {
         }
     }
 
-    fn check(&self, header: SnapshotHeader) -> Result<(Vote, Meta), PeerError> {
+    fn check(&self, header: &SnapshotHeader) -> Result<(Vote, Meta), PeerError> {
         if header.format_version != FORMAT_VERSION {
             return Err(refused(format!(
                 "a snapshot of format {}, this release reads format {FORMAT_VERSION}",
@@ -187,10 +254,10 @@ impl Receiver {
         if header.cluster_id.as_ref() != self.cluster_id || header.group_id != self.group_id {
             return Err(refused("a snapshot of another cluster or group"));
         }
-        let (Some(vote), Some(membership)) = (header.vote, header.membership) else {
+        let (Some(vote), Some(membership)) = (header.vote, &header.membership) else {
             return Err(refused("a snapshot header without vote or membership"));
         };
-        let membership = convert::stored_membership_from_record(&membership)
+        let membership = convert::stored_membership_from_record(membership)
             .map_err(|error| refused(format!("a snapshot with an invalid membership: {error}")))?;
         let meta = Meta {
             last_log_id: header.last_log_id.as_ref().map(convert::log_id_from_record),
@@ -204,13 +271,18 @@ impl Receiver {
 struct Loading {
     load: Box<dyn BulkLoad>,
     digest: DigestBuilder,
+    operation: Option<Operation>,
 }
 
 impl Loading {
-    async fn begin(environment: &Environment, database: &Fresh) -> Result<Self, PeerError> {
+    async fn begin(
+        environment: &Environment,
+        database: &Fresh,
+        operation: Option<Operation>,
+    ) -> Result<Self, PeerError> {
         let db = Arc::clone(&database.db);
         let load = environment.background(move || db.bulk_load()).await.map_err(storage)?;
-        Ok(Self { load, digest: DigestBuilder::new() })
+        Ok(Self { load, digest: DigestBuilder::new(), operation })
     }
 
     async fn add(mut self, environment: &Environment, block: SnapshotBlock) -> Result<Self, PeerError> {
@@ -219,6 +291,11 @@ impl Loading {
                 for (key, value) in block::rows(&block).map_err(|error| refused(error.to_string()))? {
                     if tables::is_local(&key) {
                         return Err(refused("a row that every replica derives for itself"));
+                    }
+                    if let Some(operation) =
+                        self.operation.as_mut().filter(|_| key.first() == Some(&tables::EVENTS))
+                    {
+                        operation.count();
                     }
                     self.digest.add(&key, &value);
                     self.load.put(key, value).map_err(storage)?;

@@ -61,28 +61,37 @@ impl Rows {
     /// The next rows, at least `block_bytes` of them unless fewer remain; `None` when all were read.
     pub(crate) fn next_block(&mut self, block_bytes: usize) -> Result<Option<peer::SnapshotBlock>, Error> {
         let mut block = BlockBuilder::with_capacity(block_bytes);
-        while block.bytes() < block_bytes
-            && let Some(range) = self.rest.front_mut()
-        {
-            let mut last = None;
-            self.view.copy(range, &mut |key, value| {
-                if !tables::is_local(key) {
-                    block.push(key, value);
-                    self.digest.add(key, value);
-                    self.events += u64::from(key.first() == Some(&tables::EVENTS));
-                }
-                if block.bytes() < block_bytes {
-                    return ControlFlow::Continue(());
-                }
-                last = Some(tables::just_after(key));
-                ControlFlow::Break(())
-            })?;
-            match last {
-                Some(next) => range.lower = Some(next),
-                None => drop(self.rest.pop_front()),
-            }
-        }
+        self.fill(&mut block, |_, _, bytes| bytes >= block_bytes)?;
         Ok((block.bytes() > 0).then(|| block.finish()))
+    }
+
+    /// Adds rows to `block` until it `ends_before` one. That gets the key, the size of the row, and the size of the block.
+    pub(crate) fn fill(
+        &mut self,
+        block: &mut BlockBuilder,
+        mut ends_before: impl FnMut(&[u8], usize, usize) -> bool,
+    ) -> Result<(), Error> {
+        while let Some(range) = self.rest.front_mut() {
+            let mut next = None;
+            self.view.copy(range, &mut |key, value| {
+                if tables::is_local(key) {
+                    return ControlFlow::Continue(());
+                } else if ends_before(key, key.len() + value.len(), block.bytes()) {
+                    next = Some(Bytes::copy_from_slice(key));
+                    return ControlFlow::Break(());
+                }
+                block.push(key, value);
+                self.digest.add(key, value);
+                self.events += u64::from(key.first() == Some(&tables::EVENTS));
+                ControlFlow::Continue(())
+            })?;
+            if next.is_some() {
+                range.lower = next;
+                break;
+            }
+            self.rest.pop_front();
+        }
+        Ok(())
     }
 
     pub(crate) fn into_view(self) -> Arc<dyn Snapshot> {

@@ -3,15 +3,37 @@
 use bytes::Bytes;
 use futures::StreamExt;
 use tidemark_proto::peer;
+use tidemark_state_machine::{Fault, counters, read};
+use tidemark_storage::Snapshot;
 
 use super::{FORMAT_VERSION, Header, Options, Source, rate_limit::RateLimit, rows::Rows};
 use crate::{convert, environment::Environment, peer::Stream};
 
 /// What is still to be sent.
 enum Stage {
-    Header(peer::SnapshotHeader),
+    Header(Box<Header>),
     Rows(Box<Rows>, RateLimit),
     End,
+}
+
+impl Header {
+    /// The header of the state in `view`. Blocks on disk.
+    pub(super) fn to_message(&self, view: &dyn Snapshot) -> Result<peer::SnapshotHeader, Fault> {
+        let counted = counters::total(view)?;
+        Ok(peer::SnapshotHeader {
+            format_version: FORMAT_VERSION,
+            // The transport names cluster and group in every call; they are repeated for the receiver's own check.
+            cluster_id: Bytes::copy_from_slice(&self.cluster_id),
+            group_id: self.group_id,
+            vote: Some(convert::vote_to_record(&self.vote)),
+            last_log_id: self.meta_log_id.as_ref().map(convert::log_id_to_record),
+            membership: Some(convert::stored_membership_to_record(&self.membership)),
+            feature_level: read::feature_level(view)?,
+            events: counted.events,
+            event_bytes: counted.bytes,
+            files: None,
+        })
+    }
 }
 
 /// The stream of chunks that `source` consists of. A failing read ends the stream without a trailer, so that the
@@ -22,24 +44,16 @@ pub(crate) fn send(
     header: Header,
     options: &Options,
 ) -> Stream<peer::SnapshotChunk> {
-    let header = peer::SnapshotHeader {
-        format_version: FORMAT_VERSION,
-        // The transport names cluster and group in every call; they are repeated for the receiver's own check.
-        cluster_id: Bytes::copy_from_slice(&header.cluster_id),
-        group_id: header.group_id,
-        vote: Some(convert::vote_to_record(&header.vote)),
-        last_log_id: header.meta_log_id.as_ref().map(convert::log_id_to_record),
-        membership: Some(convert::stored_membership_to_record(&header.membership)),
-    };
     let options = options.clone();
-    let state = (Stage::Header(header), Some(source), environment, options);
+    let state = (Stage::Header(Box::new(header)), Some(source), environment, options);
     futures::stream::unfold(state, |(stage, source, environment, options)| async move {
         match stage {
             Stage::Header(header) => {
-                let stage = Stage::Rows(
-                    Box::new(Rows::new(source?.snapshot)),
-                    RateLimit::new(options.bytes_per_second),
-                );
+                let view = source?.snapshot;
+                let (header, view) = environment.blocking(move || (header.to_message(&*view), view)).await;
+                let header =
+                    header.inspect_err(|fault| tracing::error!(%fault, "gave up sending a snapshot")).ok()?;
+                let stage = Stage::Rows(Box::new(Rows::new(view)), RateLimit::new(options.bytes_per_second));
                 Some((chunk(peer::snapshot_chunk::Part::Header(header)), (stage, None, environment, options)))
             }
             Stage::Rows(rows, rate_limit) => next(rows, rate_limit, environment, options).await,
@@ -73,6 +87,6 @@ async fn next(
     Some((chunk(part), (stage, None, environment, options)))
 }
 
-fn chunk(part: peer::snapshot_chunk::Part) -> peer::SnapshotChunk {
+pub(super) fn chunk(part: peer::snapshot_chunk::Part) -> peer::SnapshotChunk {
     peer::SnapshotChunk { part: Some(part) }
 }

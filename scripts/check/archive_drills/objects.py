@@ -5,8 +5,6 @@ import hmac
 import struct
 import subprocess
 from io import BytesIO
-from itertools import groupby
-from pathlib import Path
 from typing import Any
 
 from .sites import Drill
@@ -60,14 +58,11 @@ def decompress(block: bytes, size: int) -> bytes:
     return bytes(plain)
 
 
-def rows(backup: bytes) -> bytes:
-    source, plain = BytesIO(backup), b""
-    assert source.read(16).startswith(b"TIDEBAK\0")
-    while head := source.read(12):
-        size, kind, _ = struct.unpack("<III", head)
-        payload = fields(source.read(size))
-        plain += decompress(payload[1], payload[2]) if kind == 2 else b""
-    return plain
+def rows(part: bytes) -> bytes:
+    size, kind, _ = struct.unpack_from("<III", part)
+    assert (size, kind) == (len(part) - 12, 2), "a part is one block of a backup"
+    payload = fields(part[12:])
+    return decompress(payload[1], payload[2])
 
 
 def folders_with(drill: Drill, value: str) -> set[str]:
@@ -83,8 +78,7 @@ def folders_with(drill: Drill, value: str) -> set[str]:
         parsed = fields(record)
         if value.encode() in record + decompress(parsed.get(14, b""), parsed.get(15, 0)):
             found.add("log")
-    for _, parts in groupby(drill.objects("base"), lambda name: Path(name).parent):
-        backup = b"".join(map(content, parts))
-        if value.encode() in backup + rows(backup):
+    for name in drill.objects("base"):
+        if value.encode() in (content(name) if "/list" in name else rows(content(name))):
             found.add("base")
     return found

@@ -106,11 +106,12 @@ class Drill:
 
     def objects(self, folder: str = "") -> list[str]:
         """The names in the directory archive, in order."""
-        paths = (path for pattern in ("0/log/*", "0/base/*/*") for path in glob(pattern, root_dir=self.archive))
-        return sorted(path for path in paths if path.startswith(f"0/{folder}") and Path(path).name.isdigit())
+        patterns = {"log": "0/log/*", "base": "0/parts/*/*"}
+        paths = (path for own in patterns if folder in ("", own) for path in glob(patterns[own], root_dir=self.archive))
+        return sorted(path for path in paths if not path.endswith(".tmp"))
 
     def bases(self) -> list[int]:
-        return sorted({int(Path(name).parent.name.partition("-")[0]) for name in self.objects("base")})
+        return sorted({int(Path(name).parent.name.partition("-")[0]) for name in self.objects("base") if name.endswith("/list")})
 
     def report(self, text: str) -> None:
         print(f"{self.name}: {text}", flush=True)

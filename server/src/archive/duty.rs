@@ -234,11 +234,12 @@ impl Duty<'_> {
         drop(writer);
         self.news.notify_one();
         self.writes_base.store(true, Relaxed);
-        let (scrub, parts) = (base.scrub, base.write(raft, self.archive).await?);
+        let note = |unfinished| async move { self.writer.lock().await.note_unfinished(unfinished).await };
+        let (scrub, parts) = (base.scrub, base.write_noting(raft, self.archive, note).await?);
         self.writer.lock().await.finish_base(parts, scrub).await?;
         self.writes_base.store(false, Relaxed);
         self.known.lock().wants_base = false;
-        tracing::info!(parts, "the archive has a new base");
+        tracing::info!(new_parts = parts, "the archive has a new base");
         self.news.notify_one();
         Ok(())
     }

@@ -294,6 +294,11 @@ settings! {
         memtable_bytes: u64 as Size = 64 << 20;
         /// How often the applied state is made durable; bounds what is replayed after a crash.
         flush_interval_ms: u64 as Millis = 10_000;
+        /// The size of RocksDB's table files, from 64 KiB to 1 GiB. A scrub rewrites whole files, and an interrupted snapshot resumes with the next one.
+        table_file_bytes: u64 as Size = 64 << 20;
+        /// Once RocksDB's files exceed this size, old data is compressed with zstd. That saves about 40 % of the disk, and doubles the
+        /// time of a read that misses the caches.
+        compress_above_bytes: u64 as Size = 8 << 30;
         /// How long after an erasure the leader requests a scrub. All erasures until then share it.
         scrub_after: Duration as Span = Duration::from_secs(24 * 3_600);
     }
@@ -437,6 +442,8 @@ settings! {
         ca: Option<PathBuf> as Optional<Path> = None, shown "those of the system";
         /// How much log the node keeps while the archive lacks it. Beyond that it purges, and the archive gets a gap.
         max_log_bytes: u64 as Size = 8 << 30;
+        /// The most bytes of rows in one part of a base, from 4 KiB to 32 MiB. A new base uploads only the parts that have changed.
+        part_bytes: u64 as Size = 8 << 20;
         /// What the node does once another cluster owns the archive: `exit`, so that clients move on; or `serve`, to salvage
         /// events that were not archived.
         superseded: Superseded as Name = Superseded::Exit;

@@ -37,6 +37,7 @@ impl Config {
         self.check_members()?;
         self.check_raft()?;
         self.check_limits()?;
+        self.check_file_sizes()?;
         self.check_leases()?;
         self.check_nats()?;
         self.check_archive()?;
@@ -158,6 +159,28 @@ impl Config {
             }
             if let Some((other, _)) = members.range(id + 1..).find(|(_, other)| *other == address) {
                 return Err(ConfigError::SharedAddress(*id, *other, address.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_file_sizes(&self) -> Result<(), ConfigError> {
+        for (key, bytes, range, expected) in [
+            (
+                "storage.table_file_bytes",
+                self.storage.table_file_bytes,
+                64 << 10..=1 << 30,
+                "from 64 KiB to 1 GiB",
+            ),
+            ("archive.part_bytes", self.archive.part_bytes, 4 << 10..=32 << 20, "from 4 KiB to 32 MiB"),
+        ] {
+            if !range.contains(&bytes) {
+                return Err(ConfigError::WrongValue {
+                    key,
+                    origin: Origin::Default,
+                    value: bytes.to_string(),
+                    expected,
+                });
             }
         }
         Ok(())

@@ -11,6 +11,9 @@ use super::{errors, event::timestamp};
 /// Names in one refusal, which has to fit into a header.
 const NAMED_MAX: usize = 5;
 
+const NOT_SEARCHED: &str = "this call used an index, and did not search the events that do not match for copies of the removed \
+                            values: the report of its dry run lists those";
+
 /// The row of a request that has changed `counts`.
 pub(crate) fn to_row(request: &v1::EraseRequest, counts: Counts) -> ErasureRow {
     let v1::EraseRequest { id, boundary: name, reference, fields, all_except, release, .. } = request.clone();
@@ -80,7 +83,12 @@ pub(crate) fn to_listed(row: ErasureRow, state: ErasureState, archive: &ArchiveR
     v1::Erasure { archived, archived_until, ..to_message(row, Some(state)) }
 }
 
-pub(crate) fn to_response(erasure: v1::Erasure, report: &Report, warnings: Vec<String>) -> v1::EraseResponse {
+pub(crate) fn to_response(
+    erasure: v1::Erasure,
+    report: &Report,
+    mut warnings: Vec<String>,
+) -> v1::EraseResponse {
+    warnings.extend(report.skips_other_events.then(|| NOT_SEARCHED.to_owned()));
     let removed = report.removed.iter().map(|(name, counted)| v1::RemovedField {
         name: shown(name),
         events: counted.events,

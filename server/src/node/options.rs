@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemark_raft::network::grpc::GrpcOptions;
-use tidemark_storage::{EngineOptions, Mode, contract::Engine};
+use tidemark_storage::{EngineOptions, Mode, contract::Engine, engines::FileOptions};
 
 use super::{StartError, certificate_files, descriptors::Descriptors, memory};
 use crate::{
@@ -123,6 +123,9 @@ pub(super) fn engine(config: &Config) -> Result<Arc<dyn Engine>, StartError> {
     };
     let options =
         EngineOptions { mode, block_cache_bytes, memtable_bytes: bytes(config.storage.memtable_bytes) };
-    let open_files = u32::try_from(Descriptors::of(config).database).unwrap_or(u32::MAX);
-    tidemark_storage::engines::by_name_with_open_files(name, &options, open_files).map_err(StartError::Engine)
+    let mut files = FileOptions::default();
+    files.open_files_max = u32::try_from(Descriptors::of(config).database).unwrap_or(u32::MAX);
+    files.file_bytes = config.storage.table_file_bytes;
+    files.compress_above_bytes = config.storage.compress_above_bytes;
+    tidemark_storage::engines::by_name_with_files(name, &options, files).map_err(StartError::Engine)
 }

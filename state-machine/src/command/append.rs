@@ -161,7 +161,9 @@ pub(super) fn check_batch<R: Borrow<AppendRequest>>(
 impl AppendRequest {
     /// The feature level that a replica must support to apply this request.
     pub fn feature_level(&self) -> u32 {
-        if self.has_alias() {
+        if self.writes_to_catalog(crate::scrub::is_full_request) {
+            super::FEATURE_LEVEL_LARGE_STORES
+        } else if self.has_alias() {
             super::FEATURE_LEVEL_ALIASES
         } else if self.basis().is_some() {
             super::FEATURE_LEVEL_FAILOVER

@@ -129,8 +129,11 @@ pub const FEATURE_LEVEL_FAILOVER: u32 = 27;
 /// A tracked source can have an alias.
 pub const FEATURE_LEVEL_ALIASES: u32 = 28;
 
+/// Databases may use zstd, bases share their parts, and a scrub can be a full one.
+pub const FEATURE_LEVEL_LARGE_STORES: u32 = tidemark_storage::tables::ZSTD_FEATURE_LEVEL;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_ALIASES;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_LARGE_STORES;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -150,6 +150,10 @@ impl Kept {
         })
     }
 
+    pub(super) fn has_values(&self) -> bool {
+        self.removed.patterns_len() > 0
+    }
+
     /// Reads all events again, because the values are known only after the first time.
     pub(super) fn search_other_events(
         &mut self,
@@ -158,9 +162,6 @@ impl Kept {
         matches: &BTreeSet<Target>,
         budget: &mut dyn Budget,
     ) -> Result<(), PlanError> {
-        if self.removed.patterns_len() == 0 {
-            return Ok(());
-        }
         for table in [tables::EVENTS, tables::CONDITIONAL_EVENTS] {
             visit((view, tables::boundary_range(table, boundary.hash())), budget, |key, value| {
                 // JSON may have a value in escapes.

@@ -6,6 +6,7 @@
 mod catalog;
 mod changed;
 mod id;
+mod indexed;
 mod json;
 mod kept;
 mod offline;
@@ -25,7 +26,7 @@ pub use catalog::{
 pub use id::{Reach, new_id, time_of};
 pub use kept::KEPT_CONDITION;
 pub use offline::{erase_offline, erase_offline_with, record_offline};
-pub use plan::{MATCHES_MAX, Plan, PlanError, Planner, Request};
+pub use plan::{MATCHES_MAX, Pass, Plan, PlanError, Planner, Request};
 pub use report::{Counts, RemovedName, Report};
 pub use scope::{FindMissed, OtherNames};
 pub use selection::{DATA, Field, ID, METADATA, Selection, covers, overlap};

@@ -40,6 +40,8 @@ pub struct Report {
     pub kept: BTreeSet<(&'static str, String)>,
     /// The parts of the request that contain a removed value, and that the cluster would store.
     pub would_store: BTreeSet<&'static str>,
+    /// The events that do not match were not searched, so `kept` lacks them.
+    pub skips_other_events: bool,
 }
 
 impl Report {

@@ -6,6 +6,9 @@
 pub trait Budget {
     /// Takes note that one more row is to be looked at. `false` ends the search before it.
     fn spend(&mut self) -> bool;
+
+    /// Announces about how many rows a long search will look at, for a report of its progress.
+    fn expect(&mut self, _rows: u64) {}
 }
 
 /// A number of rows.

@@ -4,7 +4,7 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -17,12 +17,15 @@ use crate::{
     directory::{self, DirectoryLock},
     error::{Error, Result, uninterrupted},
     failure::Failure,
+    files::Files,
     space, tables,
     worker::Worker,
 };
 
 use super::{
     NAME,
+    checkpoint::{self, TableFiles},
+    compression,
     families::{self, Family, Tuning},
     fault,
     levels::Levels,
@@ -39,7 +42,7 @@ use super::{
 pub(super) const MEMTABLE_BYTES: &str = "rocksdb.cur-size-all-mem-tables";
 
 /// Bytes of the live table files.
-const TABLE_FILE_BYTES: &str = "rocksdb.total-sst-files-size";
+pub(super) const TABLE_FILE_BYTES: &str = "rocksdb.total-sst-files-size";
 
 /// While compactions pause, nothing joins flushed files, and each one slows reads down. So they have at least this size.
 const PAUSED_FLUSH_BYTES: u64 = 8 << 20;
@@ -74,6 +77,8 @@ pub(super) struct Shared {
     pub(super) is_reclaiming: AtomicBool,
     /// Whether compactions pause, by family.
     pub(super) is_paused: [AtomicBool; 2],
+    pub(super) is_compressing: AtomicBool,
+    can_link: OnceLock<bool>,
     /// None in memory mode.
     lock: Option<DirectoryLock>,
 }
@@ -88,6 +93,8 @@ impl Shared {
             removals: Removals::default(),
             is_reclaiming: AtomicBool::new(false),
             is_paused: Default::default(),
+            is_compressing: AtomicBool::new(false),
+            can_link: OnceLock::new(),
             lock,
         }
     }
@@ -117,6 +124,23 @@ impl Shared {
             flushed.map_err(|error| fault("flush", &self.dir, error).needing(self.sum(MEMTABLE_BYTES)))?;
             self.check_background()
         })
+    }
+
+    /// Flushes, and writes a table file even if nothing has changed.
+    pub(super) fn flush_new_file(&self) -> Result<()> {
+        let (key, mut writes) = (tables::format_key(), WriteBatch::default());
+        writes.put(&key, self.get(&key, &ReadOptions::default())?.unwrap_or_else(tables::format_row));
+        self.failure.guard(|| self.write(writes).map_err(|error| fault("write", &self.dir, error)))?;
+        self.flush()
+    }
+
+    pub(super) fn configure(&self, family: Family, options: &[(&str, &str)]) -> Result<()> {
+        let set = self.db.set_options_cf(family.handle(&self.db), options);
+        match set.map_err(|error| fault("configure", &self.dir, error)) {
+            // The options hold without their file, which nothing reads.
+            Err(Error::NoSpace { .. }) => Ok(()),
+            set => set,
+        }
     }
 
     /// Fails if a flush or a compaction has ever failed. RocksDB tells only the next writer, and not even that one of all errors.
@@ -381,6 +405,16 @@ impl Db for RocksDb {
     fn is_flush_worthwhile(&self) -> bool {
         !self.shared.is_paused.iter().any(|is_paused| is_paused.load(Ordering::Relaxed))
             || self.shared.sum(MEMTABLE_BYTES) >= PAUSED_FLUSH_BYTES
+    }
+
+    fn files(&self) -> Option<Arc<dyn Files>> {
+        let Shared { can_link, dir, .. } = &*self.shared;
+        (self.worker.is_some() && *can_link.get_or_init(|| checkpoint::can_link(dir)))
+            .then(|| Arc::new(TableFiles(Arc::clone(&self.shared))) as _)
+    }
+
+    fn expect_state(&self, feature_level: u32, bytes: u64) -> Result<()> {
+        compression::begin_for(&self.shared, feature_level.into(), bytes)
     }
 
     fn statistics(&self) -> Vec<(String, u64)> {

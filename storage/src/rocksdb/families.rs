@@ -16,7 +16,7 @@ use rocksdb::{
 use super::{caches::Caches, pace};
 use crate::{
     contract::{Direction, KeyRange},
-    engines::EngineOptions,
+    engines::{EngineOptions, FileOptions},
     tables,
 };
 
@@ -127,6 +127,9 @@ const MEMTABLE_FILTER_RATIO: f64 = 0.01;
 /// The price is that reads search more files.
 pub(super) const FLUSHED_FILES: i32 = 8;
 
+/// The size of the level into which flushed files go, in files. It is RocksDB's default.
+pub(super) const BASE_LEVEL_FILES: u64 = 4;
+
 /// Numbers of flushed files of events at which writes slow down, and stop. On a small machine these files wait for the only compaction
 /// thread while it merges the other family, and are then moved without being read. RocksDB's 20 and 36 are meant for
 /// files that overlap.
@@ -156,6 +159,7 @@ pub(super) struct Tuning {
     events: Options,
     others: Options,
     pub(super) caches: Caches,
+    pub(super) files: FileOptions,
 }
 
 impl Tuning {
@@ -166,6 +170,7 @@ impl Tuning {
             events: events_options(chosen, &caches),
             others: others_options(chosen, &caches),
             caches,
+            files: FileOptions::default(),
         }
     }
 
@@ -180,6 +185,7 @@ impl Tuning {
             events: options.clone(),
             others: options,
             caches: Caches::new(0),
+            files: FileOptions::default(),
         }
     }
 
@@ -207,8 +213,13 @@ impl Tuning {
         tuning
     }
 
-    pub(super) fn set_open_files(&mut self, open_files_max: u32) {
-        if let Ok(open_files_max) = i32::try_from(open_files_max) {
+    pub(super) fn set_files(&mut self, files: FileOptions) {
+        self.files = files;
+        for options in [&mut self.events, &mut self.others] {
+            options.set_target_file_size_base(files.file_bytes);
+            options.set_max_bytes_for_level_base(BASE_LEVEL_FILES * files.file_bytes);
+        }
+        if let Ok(open_files_max) = i32::try_from(files.open_files_max) {
             self.database.set_max_open_files(open_files_max);
             // Each shard rounds its share up.
             self.database.set_table_cache_num_shard_bits(2);

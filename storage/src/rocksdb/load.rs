@@ -3,7 +3,7 @@
 use std::{fs::File, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
-use rocksdb::{IngestExternalFileOptions, SstFileWriter};
+use rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
 use self_cell::self_cell;
 
 use crate::{
@@ -12,17 +12,14 @@ use crate::{
     error::{Error, Result},
 };
 
-use super::{database::Shared, families::Family, fault};
-
-/// Bytes of rows in one table file: as large as a flushed memtable is by default.
-const FILE_BYTES: usize = 64 << 20;
+use super::{compression, database::Shared, families::Family, fault};
 
 /// A file is synced in steps of this size. One sync of all of it would stall the log of any node on the same disk.
 const SYNC_BYTES: usize = 1 << 20;
 
 self_cell!(
     struct Writer {
-        owner: Arc<Shared>,
+        owner: (Arc<Shared>, Options),
         #[covariant]
         dependent: SstFileWriter,
     }
@@ -38,8 +35,9 @@ struct Table {
 
 impl Table {
     fn create(shared: Arc<Shared>, family: Family, file: PathBuf) -> Result<Self> {
-        let writer = Writer::try_new(shared, |shared| {
-            let writer = SstFileWriter::create(shared.tuning().of(family));
+        let options = compression::for_load(&shared, family);
+        let writer = Writer::try_new((shared, options), |(_, options)| {
+            let writer = SstFileWriter::create(options);
             writer.open(&file).map(|()| writer)
         });
         let writer = writer.map_err(|error| fault("write", &file, error))?;
@@ -51,7 +49,7 @@ impl Table {
         self.bytes += key.len() + value.len();
         let put = self.writer.with_dependent_mut(|_, writer| writer.put(key, value));
         put.map_err(|error| fault("write", &self.file, error))?;
-        if self.bytes / SYNC_BYTES > steps && self.writer.borrow_owner().is_on_disk() {
+        if self.bytes / SYNC_BYTES > steps && self.writer.borrow_owner().0.is_on_disk() {
             let synced = File::open(&self.file).and_then(|file| file.sync_data());
             synced.map_err(|error| Error::io("sync", &self.file, error))?;
         }
@@ -89,7 +87,9 @@ impl BulkLoad for Load {
     fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
         self.checks.check(&key, &value)?;
         let family = Family::of(&key);
-        if self.table.as_ref().is_some_and(|table| table.bytes >= FILE_BYTES || table.family != family) {
+        let file_bytes = self.shared.tuning().files.file_bytes;
+        if self.table.as_ref().is_some_and(|table| table.bytes as u64 >= file_bytes || table.family != family)
+        {
             self.finish_table()?;
         }
         let table = match &mut self.table {

@@ -1,4 +1,4 @@
-//! The background thread of a database on disk: checks for background errors, paces compactions and reclaims space.
+//! The background thread of a database on disk: checks for background errors, paces compactions, turns compression on and reclaims space.
 
 use std::{
     sync::Arc,
@@ -6,6 +6,7 @@ use std::{
 };
 
 use super::{
+    compression,
     database::{MEMTABLE_BYTES, Shared},
     families::Family,
     pace::{Pace, RESERVE_BYTES, background_jobs, room_of_each},
@@ -25,6 +26,7 @@ pub(super) fn start(shared: &Arc<Shared>, pace: Pace) -> Result<Worker> {
     let (own, mut paces, mut rests_until) = (Arc::clone(shared), [pace; 2], Instant::now());
     let step = move || {
         own.check_background()?;
+        compression::follow(&own)?;
         for (family, pace) in Family::ALL.into_iter().zip(&mut paces) {
             *pace = pace.adjust(&own, family, room_of_each(room(&own), background_jobs()))?;
         }
@@ -41,7 +43,7 @@ pub(super) fn start(shared: &Arc<Shared>, pace: Pace) -> Result<Worker> {
 }
 
 /// Bytes that compactions may write. A file system that does not say how much is free sets no limit.
-fn room(shared: &Shared) -> u64 {
+pub(super) fn room(shared: &Shared) -> u64 {
     let free = space::free_bytes(shared.dir()).unwrap_or(u64::MAX).saturating_sub(shared.sum(MEMTABLE_BYTES));
     // Freeing space takes a little, also when less than the reserve is left.
     free.saturating_sub(RESERVE_BYTES).max(free / 4)

@@ -7,16 +7,17 @@ use std::sync::{LazyLock, atomic::Ordering};
 
 use super::{
     database::Shared,
-    families::{FLUSHED_FILES, Family},
-    fault,
+    families::{BASE_LEVEL_FILES, FLUSHED_FILES, Family},
 };
-use crate::error::{Error, Result};
+use crate::error::Result;
 
 /// Compactions leave this many bytes free, besides room for the memtables.
 pub(super) const RESERVE_BYTES: u64 = 32 << 20;
 
 /// Compactions are small where the largest one would leave less.
 const SCARCE_BYTES: u64 = 1 << 30;
+
+const SMALL_FILE_BYTES: u64 = 4 << 20;
 
 /// Room for any compaction: RocksDB aims at 1.6 GiB at most.
 pub(super) const AMPLE_BYTES: u64 = 8 << 30;
@@ -68,24 +69,21 @@ impl Pace {
         if self == Self::Paused {
             tracing::warn!(dir = %shared.dir().display(), family = family.name(), "compactions pause until the disk has more free space");
         }
-        let (flushed_files, file_bytes, level_bytes) = match self {
-            // The sizes are RocksDB's defaults.
-            Self::Normal => (FLUSHED_FILES, "64M", "256M"),
-            Self::Small | Self::Paused => (2, "4M", "16M"),
+        let usual = shared.tuning().files.file_bytes;
+        let (flushed_files, file_bytes) = match self {
+            Self::Normal => (FLUSHED_FILES, usual),
+            Self::Small | Self::Paused => (2, usual.min(SMALL_FILE_BYTES)),
         };
         let flushed_files = flushed_files.to_string();
+        let [file_bytes, level_bytes] =
+            [file_bytes, BASE_LEVEL_FILES * file_bytes].map(|bytes| bytes.to_string());
         let options = [
             ("disable_auto_compactions", if self == Self::Paused { "true" } else { "false" }),
             ("level0_file_num_compaction_trigger", &flushed_files),
-            ("target_file_size_base", file_bytes),
-            ("max_bytes_for_level_base", level_bytes),
+            ("target_file_size_base", &file_bytes),
+            ("max_bytes_for_level_base", &level_bytes),
         ];
-        let set = shared.db().set_options_cf(family.handle(shared.db()), &options);
-        match set.map_err(|error| fault("configure", shared.dir(), error)) {
-            // The options hold without their file, which nothing reads.
-            Err(Error::NoSpace { .. }) => Ok(()),
-            set => set,
-        }
+        shared.configure(family, &options)
     }
 }
 

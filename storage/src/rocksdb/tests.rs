@@ -88,7 +88,8 @@ fn compactions_pause_while_they_might_not_fit() {
 #[test]
 fn open_files_are_bounded() {
     let dir = tempfile::tempdir().expect("a directory");
-    let db = engine(Mode::Disk).with_open_files(20).create(dir.path()).expect("created");
+    let files = FileOptions { open_files_max: 20, ..FileOptions::default() };
+    let db = engine(Mode::Disk).with_files(files).create(dir.path()).expect("created");
     for _ in 0..families::FLUSHED_FILES {
         // A compaction gives each of them a file of its own.
         let mut batch = Batch::new();

@@ -15,6 +15,8 @@ use crate::{
 pub const FORMAT_VERSION: u32 = 1;
 /// The oldest format that this build opens.
 pub const OLDEST_FORMAT_VERSION: u32 = 1;
+/// From this feature level on, an engine may compress with zstd, which earlier releases cannot read.
+pub const ZSTD_FEATURE_LEVEL: u32 = 29;
 /// The first release that reads each format, from format 1 on.
 const FORMAT_RELEASES: [&str; FORMAT_VERSION as usize] = ["0.1.0"];
 
@@ -108,6 +110,11 @@ pub fn scrub_wanted_key() -> Bytes {
 /// The row of when the first erasure finished that no requested scrub covers.
 pub fn scrub_needed_key() -> Bytes {
     metadata_key("scrub/needed")
+}
+
+/// The row of the latest request for a scrub that copies all rows.
+pub fn scrub_full_key() -> Bytes {
+    metadata_key("scrub/full")
 }
 
 /// The row of an erasure.

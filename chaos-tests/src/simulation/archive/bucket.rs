@@ -7,7 +7,7 @@ use ring::{
     aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce},
     hkdf::{HKDF_SHA256, Salt},
 };
-use tidemark_proto::record::{ArchiveBase, ArchiveManifest, ArchiveRecord};
+use tidemark_proto::record::{ArchiveBase, ArchiveManifest, ArchivePartList, ArchiveRecord};
 
 use crate::history::{Archived, Expiry, StoredRecord};
 
@@ -21,6 +21,8 @@ pub(super) struct Bucket {
     /// The last entry of the newest record.
     pub(super) last_index: u64,
     last_record: u64,
+    /// The objects that each list has ever named, by the name of the list.
+    lists: BTreeMap<String, Vec<String>>,
 }
 
 impl Bucket {
@@ -30,6 +32,14 @@ impl Bucket {
             return false;
         }
         self.objects.insert(name.to_owned(), object.clone());
+        if name.contains("/list") {
+            let list = ArchivePartList::decode(&*open(name, object)).expect("a list");
+            let parts = list
+                .parts
+                .iter()
+                .map(|part| format!("{}/{:06}", folder(part.record, part.random), part.number));
+            self.lists.insert(name.to_owned(), parts.collect());
+        }
         // A late request may recreate a retired number.
         let record = decrypt(name, object).filter(|(number, _)| *number >= self.manifest.first_record);
         let Some((number, record)) = record else { return true };
@@ -69,14 +79,29 @@ impl Bucket {
 
     /// The objects that a replay from `base` reads first.
     pub(super) fn start_of(&self, base: &ArchiveBase) -> Vec<String> {
-        part_names(base).chain((base.record + 1..self.last_record).take(3).map(record_name)).collect()
+        self.objects_of(base).chain((base.record + 1..self.last_record).take(3).map(record_name)).collect()
     }
 
     fn needed(&self) -> BTreeSet<String> {
         let ArchiveManifest { timelines, bases, .. } = &self.manifest;
         let records = bases.first().map_or(1, |base| base.record + 1)..=self.last_record;
         let fences = timelines.iter().map(|timeline| timeline.first_record);
-        records.chain(fences).map(record_name).chain(bases.iter().flat_map(part_names)).collect()
+        let unfinished = self.manifest.unfinished.iter().flat_map(|base| {
+            self.with_parts(format!("{}/list-{:06}", folder(base.record, base.random), base.list))
+        });
+        let of_bases = bases.iter().flat_map(|base| self.objects_of(base));
+        records.chain(fences).map(record_name).chain(of_bases).chain(unfinished).collect()
+    }
+
+    fn objects_of(&self, base: &ArchiveBase) -> impl Iterator<Item = String> {
+        let own =
+            (1..=base.parts).map(|part| format!("0/base/{:020}-{:016x}/{part:06}", base.record, base.random));
+        let list = (base.parts == 0).then(|| format!("{}/list", folder(base.record, base.random)));
+        own.chain(list.into_iter().flat_map(|list| self.with_parts(list)))
+    }
+
+    fn with_parts(&self, list: String) -> impl Iterator<Item = String> + use<'_> {
+        self.lists.get(&list).into_iter().flatten().cloned().chain([list])
     }
 }
 
@@ -84,18 +109,22 @@ fn record_name(number: u64) -> String {
     format!("0/log/{number:020}")
 }
 
-fn part_names(base: &ArchiveBase) -> impl Iterator<Item = String> {
-    (1..=base.parts).map(|part| format!("0/base/{:020}-{:016x}/{part:06}", base.record, base.random))
+fn folder(record: u64, random: u64) -> String {
+    format!("0/parts/{record:020}-{random:016x}")
 }
 
 /// The number and the content, if the object is a record.
 pub(super) fn decrypt(name: &str, object: &[u8]) -> Option<(u64, ArchiveRecord)> {
     let number = name.strip_prefix("0/log/")?.parse().expect("a record has a number");
+    Some((number, ArchiveRecord::decode(&*open(name, object)).expect("a record")))
+}
+
+fn open(name: &str, object: &[u8]) -> Vec<u8> {
     let (header, mut sealed) = (&object[..52], object[52..].to_vec());
     let secret = Salt::new(HKDF_SHA256, &header[20..]).extract(&KEY);
     let key = secret.expand(&[b"tidemark archive object"], &CHACHA20_POLY1305).expect("a key is short");
     let (nonce, associated) =
         (Nonce::assume_unique_for_key([0; 12]), Aad::from([header, name.as_bytes()].concat()));
     let content = LessSafeKey::new(key.into()).open_in_place(nonce, associated, &mut sealed);
-    Some((number, ArchiveRecord::decode(&*content.expect("the documented format")).expect("a record")))
+    content.expect("the documented format").to_vec()
 }

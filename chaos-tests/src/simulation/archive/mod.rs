@@ -36,6 +36,9 @@ use crate::{
     invariants,
 };
 
+/// So that a base has dozens of parts.
+pub(super) const PART_BYTES: usize = 2_048;
+
 /// Whether the seed has an archive unasked. Tests rely on the schedules of the first seeds.
 pub(super) fn is_in(seed: u64) -> bool {
     seed > 30 && seed.is_multiple_of(7)

@@ -111,6 +111,7 @@ impl SimulatedStore {
             Arc::new(SimulatedClock::new(0, 0)),
             Arc::new(random),
         )
+        .with_part_bytes(super::PART_BYTES)
     }
 }
 

@@ -49,6 +49,7 @@ pub(super) fn copy(from: &Target, to: &Node) -> Result<(), Box<dyn Error>> {
     for folder in ["kv", "log"] {
         let entries = fs::read_dir(from.data_dir.join(folder))?;
         let mut entries = entries.collect::<Result<Vec<_>, _>>()?;
+        entries.retain(|entry| entry.path().is_file());
         entries.sort_by_key(fs::DirEntry::file_name);
         let folder = data_dir.join(folder);
         vfs.create_directory(&folder)?;

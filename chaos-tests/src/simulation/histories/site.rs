@@ -6,7 +6,7 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_proto::v1;
 use tidemark_raft::{
     Retention,
-    vfs::{Access, Vfs},
+    vfs::{Access, Vfs, read_whole},
 };
 use tidemark_storage::KeyRange;
 use tokio::{
@@ -22,7 +22,7 @@ use crate::{
         Failure,
         cluster::{Cluster, NODES},
         nemesis::Nemesis,
-        node::{ADMIN_TOKEN, Crash, DATA_DIR, Profile, Running},
+        node::{ADMIN_TOKEN, Crash, DATA_DIR, Profile, Running, engine},
         run::{self, BOUNDARY, DetachOnDrop},
         trace::Trace,
     },
@@ -99,18 +99,26 @@ impl SimulatedSite {
     }
 
     fn read_disks(&self) -> Result<Vec<NamedBytes>, Box<dyn Error>> {
-        let (mut files, log) = (Vec::new(), Path::new(DATA_DIR).join("log"));
+        let (mut files, [log, kv]) =
+            (Vec::new(), ["log", "kv"].map(|folder| Path::new(DATA_DIR).join(folder)));
         for (id, running) in self.nodes().running() {
             running.raft.database().snapshot()?.copy(&KeyRange::ALL, &mut |key, value| {
                 files.push((format!("table {} of node {id}", key[0]), [key, value].concat()));
                 ControlFlow::Continue(())
             })?;
             let vfs = self.nodes().nodes[&id].disk().vfs();
-            for name in vfs.list(&log)? {
-                let file = vfs.open(&log.join(&name), Access::Read)?;
-                let mut content = vec![0; file.length()?.try_into()?];
-                file.read_at(0, &mut content)?;
-                files.push((format!("log/{name} of node {id}"), content));
+            let read =
+                |path: &Path| Ok::<_, std::io::Error>(read_whole(&*vfs.open(path, Access::Read)?)?.to_vec());
+            let current: u64 =
+                String::from_utf8(read(&kv.join("CURRENT"))?)?.trim().trim_start_matches("db-").parse()?;
+            for dir in engine::directories(&kv, current + 1).chain([log.clone()]) {
+                for name in if vfs.exists(&dir)? { vfs.list(&dir)? } else { Vec::new() } {
+                    let path = dir.join(name);
+                    files.push((
+                        format!("{} of node {id}", path.strip_prefix(DATA_DIR)?.display()),
+                        read(&path)?,
+                    ));
+                }
             }
         }
         Ok(files)

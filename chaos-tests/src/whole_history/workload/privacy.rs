@@ -130,7 +130,7 @@ impl<S: Site> Shop<'_, S> {
             backup.erased_since.push((customer, v1::EraseRequest { schemas, ..recorded }));
         }
         if self.chance(0.2) {
-            self.administer(v1::ScrubRequest {}).await?;
+            self.administer(v1::ScrubRequest::default()).await?;
         }
         if self.chance(0.5) { self.look_around(&self.admin).await } else { Ok(()) }
     }
@@ -164,7 +164,7 @@ impl<S: Site> Shop<'_, S> {
 
     /// Scrubs, and searches the files.
     pub(super) async fn scrub(&mut self) -> Done {
-        let id = self.administer(v1::ScrubRequest {}).await?.scrub_id;
+        let id = self.administer(v1::ScrubRequest::default()).await?.scrub_id;
         while self.administer(v1::GetClusterInfoRequest::default()).await?.scrub_finished < id {
             sleep(5 * PAUSE).await;
         }

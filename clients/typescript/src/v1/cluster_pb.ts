@@ -10,12 +10,18 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/cluster.proto.
  */
 export const file_tidemark_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIOCgxTY3J1YlJlcXVlc3QiIQoNU2NydWJSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBCKHAgoUQ2hhbmdlTWVtYmVyc1JlcXVlc3QSJQoDYWRkGAEgASgLMhYudGlkZW1hcmsudjEuQWRkTWVtYmVySAASLQoHcHJvbW90ZRgCIAEoCzIaLnRpZGVtYXJrLnYxLlByb21vdGVNZW1iZXJIABIrCgZyZW1vdmUYAyABKAsyGS50aWRlbWFyay52MS5SZW1vdmVNZW1iZXJIABItCgdyZXBsYWNlGAQgASgLMhoudGlkZW1hcmsudjEuUmVwbGFjZU1lbWJlckgAEjMKCHRyYW5zZmVyGAUgASgLMh8udGlkZW1hcmsudjEuVHJhbnNmZXJMZWFkZXJzaGlwSABCCAoGY2hhbmdlIigKFUNoYW5nZU1lbWJlcnNSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEIlwKCUFkZE1lbWJlchIUCgxwZWVyX2FkZHJlc3MYASABKAkSEAoIc3RvcmVfaWQYAiABKAwSFQoNc3RheXNfbGVhcm5lchgDIAEoCBIQCghtb3ZlZF9pZBgEIAEoBCIgCg1Qcm9tb3RlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiHwoMUmVtb3ZlTWVtYmVyEg8KB25vZGVfaWQYASABKAQiNgoNUmVwbGFjZU1lbWJlchIPCgdub2RlX2lkGAEgASgEEhQKDHN1Y2Nlc3Nvcl9pZBgCIAEoBCIlChJUcmFuc2ZlckxlYWRlcnNoaXASDwoHbm9kZV9pZBgBIAEoBCIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QiwwIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USEgoKY2x1c3Rlcl9pZBgBIAEoDBIQCghncm91cF9pZBgCIAEoDRIPCgdub2RlX2lkGAMgASgEEhEKCWxlYWRlcl9pZBgEIAEoBBIMCgR0ZXJtGAUgASgEEigKB21lbWJlcnMYBiADKAsyFy50aWRlbWFyay52MS5NZW1iZXJJbmZvEhsKE21heF9jbG9ja19vZmZzZXRfbXMYByABKAQSFQoNZmVhdHVyZV9sZXZlbBgIIAEoDRIYChBjbHVzdGVyX2lkZW50aXR5GAkgASgJEhQKDHNjcnViX3dhbnRlZBgKIAEoBBIWCg5zY3J1Yl9maW5pc2hlZBgLIAEoBBIrCgdhcmNoaXZlGAwgASgLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVN0YXR1cyItChNHZXROb2RlU3RhdGVSZXF1ZXN0EhYKDmNoZWNrX3NjaGVkdWxlGAEgASgIIrEBChRHZXROb2RlU3RhdGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEiUKBXN0YXRlGAIgASgOMhYudGlkZW1hcmsudjEuTm9kZVN0YXRlEh4KEXF1b3J1bV9jb250YWN0X21zGAMgASgESACIAQESFQoNd2FsbF9jbG9ja19tcxgEIAEoBBIUCgx1bmRlY2lkZWRfbXMYBSABKARCFAoSX3F1b3J1bV9jb250YWN0X21zIvAJCgpNZW1iZXJJbmZvEg8KB25vZGVfaWQYASABKAQSFAoMcGVlcl9hZGRyZXNzGAIgASgJEhYKDmNsaWVudF9hZGRyZXNzGAMgASgJEg0KBXZvdGVyGAQgASgIEhEKCXJlYWNoYWJsZRgFIAEoCBIPCgdwcm9ibGVtGAYgASgJEh8KBHJvbGUYByABKA4yES50aWRlbWFyay52MS5Sb2xlEg8KB3ZlcnNpb24YCCABKAkSDgoGZW5naW5lGAkgASgJEgwKBHRlcm0YCiABKAQSFgoObGFzdF9sb2dfaW5kZXgYCyABKAQSFwoPY29tbWl0dGVkX2luZGV4GAwgASgEEhUKDWFwcGxpZWRfaW5kZXgYDSABKAQSHQoVZHVyYWJsZV9hcHBsaWVkX2luZGV4GA4gASgEEhcKD2ZpcnN0X2xvZ19pbmRleBgPIAEoBBIRCglsb2dfYnl0ZXMYECABKAQSFgoOZGF0YWJhc2VfYnl0ZXMYESABKAQSFQoNbGFzdF9ldmVudF9pZBgSIAEoBBIQCghjbG9ja19tcxgTIAEoBBIRCgl1cHRpbWVfbXMYFCABKAQSEwoLbGFnX2VudHJpZXMYFSABKAQSFAoMZnN5bmNfcDUwX3VzGBYgASgEEhQKDGZzeW5jX3A5OV91cxgXIAEoBBIUCgxuYXRzX3Byb2JsZW0YGCABKAkSFQoNYmVjb21lc192b3RlchgZIAEoCBIQCghzdG9yZV9pZBgaIAEoDBIcCg9jbG9ja19vZmZzZXRfbXMYGyABKBJIAIgBARIcCg9zdGFtcF9vZmZzZXRfbXMYHCABKBJIAYgBARIVCg1mZWF0dXJlX2xldmVsGB0gASgNEhcKCmZyZWVfYnl0ZXMYHiABKARIAogBARIWCg5taW5fZnJlZV9ieXRlcxgfIAEoBBI3ChFjb3N0bHlfY29uZGl0aW9ucxggIAMoCzIcLnRpZGVtYXJrLnYxLkNvc3RseUNvbmRpdGlvbhISCgpkaXNrX2J5dGVzGCEgASgEEiYKGWNlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIiABKARIA4gBARIrCh5wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXMYIyABKARIBIgBARIUCgxkaXNrX3Byb2JsZW0YJCABKAkSEAoIc2NydWJiZWQYJSABKAQSFgoOc2NydWJfYWN0aXZpdHkYJiABKAkSEAoIZHJhaW5pbmcYJyABKAgSHwoXcmVtb3ZhbF93YWl0c19mb3JfY2xvY2sYKCABKAgSGgoSYXJjaGl2ZV9jb25maWd1cmVkGCkgASgIEhcKD2FyY2hpdmVfcHJvYmxlbRgqIAEoCRIaChJhcmNoaXZlX2hlbGRfYnl0ZXMYKyABKAQSJQodYm91bmRhcmllc193aXRoX3Vua25vd25fbmFtZXMYLCADKAkSHAoPaW5kZXhlZF9wZXJjZW50GC0gASgNSAWIAQFCEgoQX2Nsb2NrX29mZnNldF9tc0ISChBfc3RhbXBfb2Zmc2V0X21zQg0KC19mcmVlX2J5dGVzQhwKGl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQiEKH19wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXNCEgoQX2luZGV4ZWRfcGVyY2VudCJLCg9Db3N0bHlDb25kaXRpb24SEAoIYm91bmRhcnkYASABKAkSDgoGZmllbGRzGAIgAygJEhYKDmJ1ZGdldF9wZXJjZW50GAMgASgNIiwKFkNvbXBhcmVSZXBsaWNhc1JlcXVlc3QSEgoKdGltZW91dF9tcxgBIAEoDSJWChdDb21wYXJlUmVwbGljYXNSZXNwb25zZRINCgVlcXVhbBgBIAEoCBIsCghyZXBsaWNhcxgCIAMoCzIaLnRpZGVtYXJrLnYxLlJlcGxpY2FEaWdlc3QiawoNUmVwbGljYURpZ2VzdBIPCgdub2RlX2lkGAEgASgEEg4KBmRpZ2VzdBgCIAEoDBIVCg1hcHBsaWVkX2luZGV4GAMgASgEEhEKCXJvd19jb3VudBgEIAEoBBIPCgdwcm9ibGVtGAUgASgJIhQKEkdldEFjdGl2aXR5UmVxdWVzdCJdChNHZXRBY3Rpdml0eVJlc3BvbnNlEiwKB21pbnV0ZXMYASADKAsyGy50aWRlbWFyay52MS5BY3Rpdml0eU1pbnV0ZRIYChBtaXNzaW5nX25vZGVfaWRzGAIgAygEIlwKDkFjdGl2aXR5TWludXRlEhAKCHN0YXJ0X21zGAEgASgEEg0KBXNhdmVzGAIgASgEEhEKCWNvbmZsaWN0cxgDIAEoBBIWCg5sYXRlbmN5X3A5OV91cxgEIAEoBCItCgxEcmFpblJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIMCgR1bmRvGAIgASgIIiQKDURyYWluUmVzcG9uc2USEwoLd2FpdGluZ19mb3IYASABKAkiSQoWTGlzdENvbm5lY3Rpb25zUmVxdWVzdBIPCgdub2RlX2lkGAEgASgEEg8KB2Zyb21faWQYAiABKAQSDQoFY291bnQYAyABKA0iXgoXTGlzdENvbm5lY3Rpb25zUmVzcG9uc2USMgoLY29ubmVjdGlvbnMYASADKAsyHS50aWRlbWFyay52MS5DbGllbnRDb25uZWN0aW9uEg8KB25leHRfaWQYAiABKAQisgEKEENsaWVudENvbm5lY3Rpb24SCgoCaWQYASABKAQSDwoHYWRkcmVzcxgCIAEoCRIRCgllbmNyeXB0ZWQYAyABKAgSDAoEdXNlchgEIAEoCRISCgp1c2VyX2FnZW50GAUgASgJEg4KBmFnZV9tcxgGIAEoBBINCgVjYWxscxgHIAEoBBItCgdyZWFkZXJzGAggAygLMhwudGlkZW1hcmsudjEuQ29ubmVjdGVkUmVhZGVyIpMBCg9Db25uZWN0ZWRSZWFkZXISEAoIYm91bmRhcnkYASABKAkSDAoEbmFtZRgCIAEoCRINCgVncm91cBgDIAEoCRIXCg9zdWJzY3JpcHRpb25faWQYBCABKAQSEgoKbGFnX2V2ZW50cxgFIAEoBBIOCgZsYWdfbXMYBiABKAQSFAoMbGFnX2lzX2V4YWN0GAcgASgIIigKFUdldERpYWdub3N0aWNzUmVxdWVzdBIPCgdub2RlX2lkGAEgASgEIl4KFkdldERpYWdub3N0aWNzUmVzcG9uc2USFQoNY29uZmlndXJhdGlvbhgBIAEoCRIPCgdtZXRyaWNzGAIgASgJEgsKA2xvZxgDIAEoCRIPCgd0aHJlYWRzGAQgASgJIowCCg1BcmNoaXZlU3RhdHVzEigKBXN0YXRlGAEgASgOMhkudGlkZW1hcmsudjEuQXJjaGl2ZVN0YXRlEhAKCHRpbWVsaW5lGAIgASgEEg8KB2tlZXBfbXMYAyABKAQSFQoNYmFzZV9ldmVyeV9tcxgEIAEoBBIRCgl3cml0ZXJfaWQYBSABKAQSDgoGbGFnX21zGAYgASgEEisKB3dpbmRvd3MYByADKAsyGi50aWRlbWFyay52MS5BcmNoaXZlV2luZG93EhIKCmJhc2VfYXRfbXMYCCABKAQSEgoKbmVlZHNfYmFzZRgJIAEoCBIMCgRnYXBzGAogASgEEhEKCXNjcnViYmluZxgLIAEoCCJBCg1BcmNoaXZlV2luZG93EhAKCHRpbWVsaW5lGAEgASgEEg8KB2Zyb21fbXMYAiABKAQSDQoFdG9fbXMYAyABKAQieAoTU3RhcnRBcmNoaXZlUmVxdWVzdBIPCgdrZWVwX21zGAEgASgEEhUKDWJhc2VfZXZlcnlfbXMYAiABKAQSEQoJdGFrZV9vdmVyGAMgASgIEg8KB2NvbmZpcm0YBCABKAgSFQoNdW5kb19lcmFzdXJlcxgFIAEoCCLYAQoUU3RhcnRBcmNoaXZlUmVzcG9uc2USDwoHc3RhcnRlZBgBIAEoCBIQCgh0aW1lbGluZRgCIAEoBBIPCgdrZWVwX21zGAMgASgEEhUKDWJhc2VfZXZlcnlfbXMYBCABKAQSGwoTZW5kZWRfd3JpdHRlbl9hdF9tcxgFIAEoBBIoCgRsb3N0GAYgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdxIVCg1lbmRlZF9jbHVzdGVyGAcgASgJEhcKD3VuZG9uZV9lcmFzdXJlcxgIIAMoCSIUChJTdG9wQXJjaGl2ZVJlcXVlc3QiFQoTU3RvcEFyY2hpdmVSZXNwb25zZSIVChNGbHVzaEFyY2hpdmVSZXF1ZXN0IjAKFEZsdXNoQXJjaGl2ZVJlc3BvbnNlEhgKEHJlc3RvcmFibGVfdG9fbXMYASABKAQiJgoTU2NydWJBcmNoaXZlUmVxdWVzdBIPCgdjb25maXJtGAEgASgIIlIKFFNjcnViQXJjaGl2ZVJlc3BvbnNlEhAKCHNjcnViX2lkGAEgASgEEigKBGxvc3QYAiADKAsyGi50aWRlbWFyay52MS5BcmNoaXZlV2luZG93Ko0BCglOb2RlU3RhdGUSGgoWTk9ERV9TVEFURV9VTlNQRUNJRklFRBAAEhYKEk5PREVfU1RBVEVfU0VSVklORxABEhgKFE5PREVfU1RBVEVfTk9fTEVBREVSEAISGQoVTk9ERV9TVEFURV9SRUNPVkVSSU5HEAMSFwoTTk9ERV9TVEFURV9TVE9QUElORxAEKmYKBFJvbGUSFAoQUk9MRV9VTlNQRUNJRklFRBAAEg8KC1JPTEVfTEVBREVSEAESEQoNUk9MRV9GT0xMT1dFUhACEhIKDlJPTEVfQ0FORElEQVRFEAMSEAoMUk9MRV9MRUFSTkVSEAQqgQEKDEFyY2hpdmVTdGF0ZRIdChlBUkNISVZFX1NUQVRFX1VOU1BFQ0lGSUVEEAASGQoVQVJDSElWRV9TVEFURV9TVEFSVEVEEAESGQoVQVJDSElWRV9TVEFURV9TVE9QUEVEEAISHAoYQVJDSElWRV9TVEFURV9TVVBFUlNFREVEEAMyywgKB0NsdXN0ZXISWQoOR2V0Q2x1c3RlckluZm8SIi50aWRlbWFyay52MS5HZXRDbHVzdGVySW5mb1JlcXVlc3QaIy50aWRlbWFyay52MS5HZXRDbHVzdGVySW5mb1Jlc3BvbnNlElMKDEdldE5vZGVTdGF0ZRIgLnRpZGVtYXJrLnYxLkdldE5vZGVTdGF0ZVJlcXVlc3QaIS50aWRlbWFyay52MS5HZXROb2RlU3RhdGVSZXNwb25zZRJQCgtHZXRBY3Rpdml0eRIfLnRpZGVtYXJrLnYxLkdldEFjdGl2aXR5UmVxdWVzdBogLnRpZGVtYXJrLnYxLkdldEFjdGl2aXR5UmVzcG9uc2USXAoPQ29tcGFyZVJlcGxpY2FzEiMudGlkZW1hcmsudjEuQ29tcGFyZVJlcGxpY2FzUmVxdWVzdBokLnRpZGVtYXJrLnYxLkNvbXBhcmVSZXBsaWNhc1Jlc3BvbnNlElYKDUNoYW5nZU1lbWJlcnMSIS50aWRlbWFyay52MS5DaGFuZ2VNZW1iZXJzUmVxdWVzdBoiLnRpZGVtYXJrLnYxLkNoYW5nZU1lbWJlcnNSZXNwb25zZRI+CgVTY3J1YhIZLnRpZGVtYXJrLnYxLlNjcnViUmVxdWVzdBoaLnRpZGVtYXJrLnYxLlNjcnViUmVzcG9uc2USPgoFRHJhaW4SGS50aWRlbWFyay52MS5EcmFpblJlcXVlc3QaGi50aWRlbWFyay52MS5EcmFpblJlc3BvbnNlElwKD0xpc3RDb25uZWN0aW9ucxIjLnRpZGVtYXJrLnYxLkxpc3RDb25uZWN0aW9uc1JlcXVlc3QaJC50aWRlbWFyay52MS5MaXN0Q29ubmVjdGlvbnNSZXNwb25zZRJZCg5HZXREaWFnbm9zdGljcxIiLnRpZGVtYXJrLnYxLkdldERpYWdub3N0aWNzUmVxdWVzdBojLnRpZGVtYXJrLnYxLkdldERpYWdub3N0aWNzUmVzcG9uc2USUwoMU3RhcnRBcmNoaXZlEiAudGlkZW1hcmsudjEuU3RhcnRBcmNoaXZlUmVxdWVzdBohLnRpZGVtYXJrLnYxLlN0YXJ0QXJjaGl2ZVJlc3BvbnNlElAKC1N0b3BBcmNoaXZlEh8udGlkZW1hcmsudjEuU3RvcEFyY2hpdmVSZXF1ZXN0GiAudGlkZW1hcmsudjEuU3RvcEFyY2hpdmVSZXNwb25zZRJTCgxGbHVzaEFyY2hpdmUSIC50aWRlbWFyay52MS5GbHVzaEFyY2hpdmVSZXF1ZXN0GiEudGlkZW1hcmsudjEuRmx1c2hBcmNoaXZlUmVzcG9uc2USUwoMU2NydWJBcmNoaXZlEiAudGlkZW1hcmsudjEuU2NydWJBcmNoaXZlUmVxdWVzdBohLnRpZGVtYXJrLnYxLlNjcnViQXJjaGl2ZVJlc3BvbnNlYgZwcm90bzM");
+  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIcCgxTY3J1YlJlcXVlc3QSDAoEZnVsbBgBIAEoCCIhCg1TY3J1YlJlc3BvbnNlEhAKCHNjcnViX2lkGAEgASgEIocCChRDaGFuZ2VNZW1iZXJzUmVxdWVzdBIlCgNhZGQYASABKAsyFi50aWRlbWFyay52MS5BZGRNZW1iZXJIABItCgdwcm9tb3RlGAIgASgLMhoudGlkZW1hcmsudjEuUHJvbW90ZU1lbWJlckgAEisKBnJlbW92ZRgDIAEoCzIZLnRpZGVtYXJrLnYxLlJlbW92ZU1lbWJlckgAEi0KB3JlcGxhY2UYBCABKAsyGi50aWRlbWFyay52MS5SZXBsYWNlTWVtYmVySAASMwoIdHJhbnNmZXIYBSABKAsyHy50aWRlbWFyay52MS5UcmFuc2ZlckxlYWRlcnNoaXBIAEIICgZjaGFuZ2UiKAoVQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlEg8KB25vZGVfaWQYASABKAQiXAoJQWRkTWVtYmVyEhQKDHBlZXJfYWRkcmVzcxgBIAEoCRIQCghzdG9yZV9pZBgCIAEoDBIVCg1zdGF5c19sZWFybmVyGAMgASgIEhAKCG1vdmVkX2lkGAQgASgEIiAKDVByb21vdGVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCIfCgxSZW1vdmVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCI2Cg1SZXBsYWNlTWVtYmVyEg8KB25vZGVfaWQYASABKAQSFAoMc3VjY2Vzc29yX2lkGAIgASgEIiUKElRyYW5zZmVyTGVhZGVyc2hpcBIPCgdub2RlX2lkGAEgASgEIhcKFUdldENsdXN0ZXJJbmZvUmVxdWVzdCLDAgoWR2V0Q2x1c3RlckluZm9SZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgMEhAKCGdyb3VwX2lkGAIgASgNEg8KB25vZGVfaWQYAyABKAQSEQoJbGVhZGVyX2lkGAQgASgEEgwKBHRlcm0YBSABKAQSKAoHbWVtYmVycxgGIAMoCzIXLnRpZGVtYXJrLnYxLk1lbWJlckluZm8SGwoTbWF4X2Nsb2NrX29mZnNldF9tcxgHIAEoBBIVCg1mZWF0dXJlX2xldmVsGAggASgNEhgKEGNsdXN0ZXJfaWRlbnRpdHkYCSABKAkSFAoMc2NydWJfd2FudGVkGAogASgEEhYKDnNjcnViX2ZpbmlzaGVkGAsgASgEEisKB2FyY2hpdmUYDCABKAsyGi50aWRlbWFyay52MS5BcmNoaXZlU3RhdHVzIi0KE0dldE5vZGVTdGF0ZVJlcXVlc3QSFgoOY2hlY2tfc2NoZWR1bGUYASABKAgisQEKFEdldE5vZGVTdGF0ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAQSJQoFc3RhdGUYAiABKA4yFi50aWRlbWFyay52MS5Ob2RlU3RhdGUSHgoRcXVvcnVtX2NvbnRhY3RfbXMYAyABKARIAIgBARIVCg13YWxsX2Nsb2NrX21zGAQgASgEEhQKDHVuZGVjaWRlZF9tcxgFIAEoBEIUChJfcXVvcnVtX2NvbnRhY3RfbXMiugoKCk1lbWJlckluZm8SDwoHbm9kZV9pZBgBIAEoBBIUCgxwZWVyX2FkZHJlc3MYAiABKAkSFgoOY2xpZW50X2FkZHJlc3MYAyABKAkSDQoFdm90ZXIYBCABKAgSEQoJcmVhY2hhYmxlGAUgASgIEg8KB3Byb2JsZW0YBiABKAkSHwoEcm9sZRgHIAEoDjIRLnRpZGVtYXJrLnYxLlJvbGUSDwoHdmVyc2lvbhgIIAEoCRIOCgZlbmdpbmUYCSABKAkSDAoEdGVybRgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIdChVkdXJhYmxlX2FwcGxpZWRfaW5kZXgYDiABKAQSFwoPZmlyc3RfbG9nX2luZGV4GA8gASgEEhEKCWxvZ19ieXRlcxgQIAEoBBIWCg5kYXRhYmFzZV9ieXRlcxgRIAEoBBIVCg1sYXN0X2V2ZW50X2lkGBIgASgEEhAKCGNsb2NrX21zGBMgASgEEhEKCXVwdGltZV9tcxgUIAEoBBITCgtsYWdfZW50cmllcxgVIAEoBBIUCgxmc3luY19wNTBfdXMYFiABKAQSFAoMZnN5bmNfcDk5X3VzGBcgASgEEhQKDG5hdHNfcHJvYmxlbRgYIAEoCRIVCg1iZWNvbWVzX3ZvdGVyGBkgASgIEhAKCHN0b3JlX2lkGBogASgMEhwKD2Nsb2NrX29mZnNldF9tcxgbIAEoEkgAiAEBEhwKD3N0YW1wX29mZnNldF9tcxgcIAEoEkgBiAEBEhUKDWZlYXR1cmVfbGV2ZWwYHSABKA0SFwoKZnJlZV9ieXRlcxgeIAEoBEgCiAEBEhYKDm1pbl9mcmVlX2J5dGVzGB8gASgEEjcKEWNvc3RseV9jb25kaXRpb25zGCAgAygLMhwudGlkZW1hcmsudjEuQ29zdGx5Q29uZGl0aW9uEhIKCmRpc2tfYnl0ZXMYISABKAQSJgoZY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgiIAEoBEgDiAEBEisKHnBlZXJfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgjIAEoBEgEiAEBEhQKDGRpc2tfcHJvYmxlbRgkIAEoCRIQCghzY3J1YmJlZBglIAEoBBIWCg5zY3J1Yl9hY3Rpdml0eRgmIAEoCRIQCghkcmFpbmluZxgnIAEoCBIfChdyZW1vdmFsX3dhaXRzX2Zvcl9jbG9jaxgoIAEoCBIaChJhcmNoaXZlX2NvbmZpZ3VyZWQYKSABKAgSFwoPYXJjaGl2ZV9wcm9ibGVtGCogASgJEhoKEmFyY2hpdmVfaGVsZF9ieXRlcxgrIAEoBBIlCh1ib3VuZGFyaWVzX3dpdGhfdW5rbm93bl9uYW1lcxgsIAMoCRIcCg9pbmRleGVkX3BlcmNlbnQYLSABKA1IBYgBARIqCgpvcGVyYXRpb25zGC4gAygLMhYudGlkZW1hcmsudjEuT3BlcmF0aW9uEhwKFHNuYXBzaG90X25lZWRzX2J5dGVzGC8gASgEQhIKEF9jbG9ja19vZmZzZXRfbXNCEgoQX3N0YW1wX29mZnNldF9tc0INCgtfZnJlZV9ieXRlc0IcChpfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tc0IhCh9fcGVlcl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQhIKEF9pbmRleGVkX3BlcmNlbnQiTAoJT3BlcmF0aW9uEgwKBHdoYXQYASABKAkSDwoHcGVyY2VudBgCIAEoDRIUCgdsZWZ0X21zGAMgASgESACIAQFCCgoIX2xlZnRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSIUChJHZXRBY3Rpdml0eVJlcXVlc3QiXQoTR2V0QWN0aXZpdHlSZXNwb25zZRIsCgdtaW51dGVzGAEgAygLMhsudGlkZW1hcmsudjEuQWN0aXZpdHlNaW51dGUSGAoQbWlzc2luZ19ub2RlX2lkcxgCIAMoBCJcCg5BY3Rpdml0eU1pbnV0ZRIQCghzdGFydF9tcxgBIAEoBBINCgVzYXZlcxgCIAEoBBIRCgljb25mbGljdHMYAyABKAQSFgoObGF0ZW5jeV9wOTlfdXMYBCABKAQiLQoMRHJhaW5SZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSDAoEdW5kbxgCIAEoCCIkCg1EcmFpblJlc3BvbnNlEhMKC3dhaXRpbmdfZm9yGAEgASgJIkkKFkxpc3RDb25uZWN0aW9uc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIPCgdmcm9tX2lkGAIgASgEEg0KBWNvdW50GAMgASgNIl4KF0xpc3RDb25uZWN0aW9uc1Jlc3BvbnNlEjIKC2Nvbm5lY3Rpb25zGAEgAygLMh0udGlkZW1hcmsudjEuQ2xpZW50Q29ubmVjdGlvbhIPCgduZXh0X2lkGAIgASgEIrIBChBDbGllbnRDb25uZWN0aW9uEgoKAmlkGAEgASgEEg8KB2FkZHJlc3MYAiABKAkSEQoJZW5jcnlwdGVkGAMgASgIEgwKBHVzZXIYBCABKAkSEgoKdXNlcl9hZ2VudBgFIAEoCRIOCgZhZ2VfbXMYBiABKAQSDQoFY2FsbHMYByABKAQSLQoHcmVhZGVycxgIIAMoCzIcLnRpZGVtYXJrLnYxLkNvbm5lY3RlZFJlYWRlciKTAQoPQ29ubmVjdGVkUmVhZGVyEhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSDQoFZ3JvdXAYAyABKAkSFwoPc3Vic2NyaXB0aW9uX2lkGAQgASgEEhIKCmxhZ19ldmVudHMYBSABKAQSDgoGbGFnX21zGAYgASgEEhQKDGxhZ19pc19leGFjdBgHIAEoCCIoChVHZXREaWFnbm9zdGljc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBCJeChZHZXREaWFnbm9zdGljc1Jlc3BvbnNlEhUKDWNvbmZpZ3VyYXRpb24YASABKAkSDwoHbWV0cmljcxgCIAEoCRILCgNsb2cYAyABKAkSDwoHdGhyZWFkcxgEIAEoCSKMAgoNQXJjaGl2ZVN0YXR1cxIoCgVzdGF0ZRgBIAEoDjIZLnRpZGVtYXJrLnYxLkFyY2hpdmVTdGF0ZRIQCgh0aW1lbGluZRgCIAEoBBIPCgdrZWVwX21zGAMgASgEEhUKDWJhc2VfZXZlcnlfbXMYBCABKAQSEQoJd3JpdGVyX2lkGAUgASgEEg4KBmxhZ19tcxgGIAEoBBIrCgd3aW5kb3dzGAcgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdxISCgpiYXNlX2F0X21zGAggASgEEhIKCm5lZWRzX2Jhc2UYCSABKAgSDAoEZ2FwcxgKIAEoBBIRCglzY3J1YmJpbmcYCyABKAgiQQoNQXJjaGl2ZVdpbmRvdxIQCgh0aW1lbGluZRgBIAEoBBIPCgdmcm9tX21zGAIgASgEEg0KBXRvX21zGAMgASgEIngKE1N0YXJ0QXJjaGl2ZVJlcXVlc3QSDwoHa2VlcF9tcxgBIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAIgASgEEhEKCXRha2Vfb3ZlchgDIAEoCBIPCgdjb25maXJtGAQgASgIEhUKDXVuZG9fZXJhc3VyZXMYBSABKAgi2AEKFFN0YXJ0QXJjaGl2ZVJlc3BvbnNlEg8KB3N0YXJ0ZWQYASABKAgSEAoIdGltZWxpbmUYAiABKAQSDwoHa2VlcF9tcxgDIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAQgASgEEhsKE2VuZGVkX3dyaXR0ZW5fYXRfbXMYBSABKAQSKAoEbG9zdBgGIAMoCzIaLnRpZGVtYXJrLnYxLkFyY2hpdmVXaW5kb3cSFQoNZW5kZWRfY2x1c3RlchgHIAEoCRIXCg91bmRvbmVfZXJhc3VyZXMYCCADKAkiFAoSU3RvcEFyY2hpdmVSZXF1ZXN0IhUKE1N0b3BBcmNoaXZlUmVzcG9uc2UiFQoTRmx1c2hBcmNoaXZlUmVxdWVzdCIwChRGbHVzaEFyY2hpdmVSZXNwb25zZRIYChByZXN0b3JhYmxlX3RvX21zGAEgASgEIiYKE1NjcnViQXJjaGl2ZVJlcXVlc3QSDwoHY29uZmlybRgBIAEoCCJSChRTY3J1YkFyY2hpdmVSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBBIoCgRsb3N0GAIgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdyqNAQoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJOT0RFX1NUQVRFX1NFUlZJTkcQARIYChROT0RFX1NUQVRFX05PX0xFQURFUhACEhkKFU5PREVfU1RBVEVfUkVDT1ZFUklORxADEhcKE05PREVfU1RBVEVfU1RPUFBJTkcQBCpmCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIPCgtST0xFX0xFQURFUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEhAKDFJPTEVfTEVBUk5FUhAEKoEBCgxBcmNoaXZlU3RhdGUSHQoZQVJDSElWRV9TVEFURV9VTlNQRUNJRklFRBAAEhkKFUFSQ0hJVkVfU1RBVEVfU1RBUlRFRBABEhkKFUFSQ0hJVkVfU1RBVEVfU1RPUFBFRBACEhwKGEFSQ0hJVkVfU1RBVEVfU1VQRVJTRURFRBADMssICgdDbHVzdGVyElkKDkdldENsdXN0ZXJJbmZvEiIudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXF1ZXN0GiMudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXNwb25zZRJTCgxHZXROb2RlU3RhdGUSIC50aWRlbWFyay52MS5HZXROb2RlU3RhdGVSZXF1ZXN0GiEudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVzcG9uc2USUAoLR2V0QWN0aXZpdHkSHy50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlcXVlc3QaIC50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlc3BvbnNlElwKD0NvbXBhcmVSZXBsaWNhcxIjLnRpZGVtYXJrLnYxLkNvbXBhcmVSZXBsaWNhc1JlcXVlc3QaJC50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXNwb25zZRJWCg1DaGFuZ2VNZW1iZXJzEiEudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1JlcXVlc3QaIi50aWRlbWFyay52MS5DaGFuZ2VNZW1iZXJzUmVzcG9uc2USPgoFU2NydWISGS50aWRlbWFyay52MS5TY3J1YlJlcXVlc3QaGi50aWRlbWFyay52MS5TY3J1YlJlc3BvbnNlEj4KBURyYWluEhkudGlkZW1hcmsudjEuRHJhaW5SZXF1ZXN0GhoudGlkZW1hcmsudjEuRHJhaW5SZXNwb25zZRJcCg9MaXN0Q29ubmVjdGlvbnMSIy50aWRlbWFyay52MS5MaXN0Q29ubmVjdGlvbnNSZXF1ZXN0GiQudGlkZW1hcmsudjEuTGlzdENvbm5lY3Rpb25zUmVzcG9uc2USWQoOR2V0RGlhZ25vc3RpY3MSIi50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1JlcXVlc3QaIy50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1Jlc3BvbnNlElMKDFN0YXJ0QXJjaGl2ZRIgLnRpZGVtYXJrLnYxLlN0YXJ0QXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5TdGFydEFyY2hpdmVSZXNwb25zZRJQCgtTdG9wQXJjaGl2ZRIfLnRpZGVtYXJrLnYxLlN0b3BBcmNoaXZlUmVxdWVzdBogLnRpZGVtYXJrLnYxLlN0b3BBcmNoaXZlUmVzcG9uc2USUwoMRmx1c2hBcmNoaXZlEiAudGlkZW1hcmsudjEuRmx1c2hBcmNoaXZlUmVxdWVzdBohLnRpZGVtYXJrLnYxLkZsdXNoQXJjaGl2ZVJlc3BvbnNlElMKDFNjcnViQXJjaGl2ZRIgLnRpZGVtYXJrLnYxLlNjcnViQXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5TY3J1YkFyY2hpdmVSZXNwb25zZWIGcHJvdG8z");
 
 /**
  * @generated from message tidemark.v1.ScrubRequest
  */
 export type ScrubRequest = Message<"tidemark.v1.ScrubRequest"> & {
+  /**
+   * Members with RocksDB copy all rows instead of rewriting single files, which also compresses old files. Needs feature level 29.
+   *
+   * @generated from field: bool full = 1;
+   */
+  full: boolean;
 };
 
 /**
@@ -677,6 +683,20 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
    * @generated from field: optional uint32 indexed_percent = 45;
    */
   indexedPercent?: number | undefined;
+
+  /**
+   * Its work that takes longer as the store grows, oldest first.
+   *
+   * @generated from field: repeated tidemark.v1.Operation operations = 46;
+   */
+  operations: Operation[];
+
+  /**
+   * Set while it refuses a snapshot for lack of disk space: the free bytes that it needs beyond `min_free_bytes`.
+   *
+   * @generated from field: uint64 snapshot_needs_bytes = 47;
+   */
+  snapshotNeedsBytes: bigint;
 };
 
 /**
@@ -685,6 +705,39 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
  */
 export const MemberInfoSchema: GenMessage<MemberInfo> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_cluster, 13);
+
+/**
+ * @generated from message tidemark.v1.Operation
+ */
+export type Operation = Message<"tidemark.v1.Operation"> & {
+  /**
+   * For people. It continues "node 2 …".
+   *
+   * @generated from field: string what = 1;
+   */
+  what: string;
+
+  /**
+   * At most 99.
+   *
+   * @generated from field: uint32 percent = 2;
+   */
+  percent: number;
+
+  /**
+   * Estimated from the speed so far. Absent at first.
+   *
+   * @generated from field: optional uint64 left_ms = 3;
+   */
+  leftMs?: bigint | undefined;
+};
+
+/**
+ * Describes the message tidemark.v1.Operation.
+ * Use `create(OperationSchema)` to create a new message.
+ */
+export const OperationSchema: GenMessage<Operation> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 14);
 
 /**
  * Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
@@ -718,7 +771,7 @@ export type CostlyCondition = Message<"tidemark.v1.CostlyCondition"> & {
  * Use `create(CostlyConditionSchema)` to create a new message.
  */
 export const CostlyConditionSchema: GenMessage<CostlyCondition> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 14);
+  messageDesc(file_tidemark_v1_cluster, 15);
 
 /**
  * @generated from message tidemark.v1.CompareReplicasRequest
@@ -737,7 +790,7 @@ export type CompareReplicasRequest = Message<"tidemark.v1.CompareReplicasRequest
  * Use `create(CompareReplicasRequestSchema)` to create a new message.
  */
 export const CompareReplicasRequestSchema: GenMessage<CompareReplicasRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 15);
+  messageDesc(file_tidemark_v1_cluster, 16);
 
 /**
  * @generated from message tidemark.v1.CompareReplicasResponse
@@ -761,7 +814,7 @@ export type CompareReplicasResponse = Message<"tidemark.v1.CompareReplicasRespon
  * Use `create(CompareReplicasResponseSchema)` to create a new message.
  */
 export const CompareReplicasResponseSchema: GenMessage<CompareReplicasResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 16);
+  messageDesc(file_tidemark_v1_cluster, 17);
 
 /**
  * @generated from message tidemark.v1.ReplicaDigest
@@ -800,7 +853,7 @@ export type ReplicaDigest = Message<"tidemark.v1.ReplicaDigest"> & {
  * Use `create(ReplicaDigestSchema)` to create a new message.
  */
 export const ReplicaDigestSchema: GenMessage<ReplicaDigest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 17);
+  messageDesc(file_tidemark_v1_cluster, 18);
 
 /**
  * @generated from message tidemark.v1.GetActivityRequest
@@ -813,7 +866,7 @@ export type GetActivityRequest = Message<"tidemark.v1.GetActivityRequest"> & {
  * Use `create(GetActivityRequestSchema)` to create a new message.
  */
 export const GetActivityRequestSchema: GenMessage<GetActivityRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 18);
+  messageDesc(file_tidemark_v1_cluster, 19);
 
 /**
  * @generated from message tidemark.v1.GetActivityResponse
@@ -839,7 +892,7 @@ export type GetActivityResponse = Message<"tidemark.v1.GetActivityResponse"> & {
  * Use `create(GetActivityResponseSchema)` to create a new message.
  */
 export const GetActivityResponseSchema: GenMessage<GetActivityResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 19);
+  messageDesc(file_tidemark_v1_cluster, 20);
 
 /**
  * @generated from message tidemark.v1.ActivityMinute
@@ -879,7 +932,7 @@ export type ActivityMinute = Message<"tidemark.v1.ActivityMinute"> & {
  * Use `create(ActivityMinuteSchema)` to create a new message.
  */
 export const ActivityMinuteSchema: GenMessage<ActivityMinute> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 20);
+  messageDesc(file_tidemark_v1_cluster, 21);
 
 /**
  * @generated from message tidemark.v1.DrainRequest
@@ -903,7 +956,7 @@ export type DrainRequest = Message<"tidemark.v1.DrainRequest"> & {
  * Use `create(DrainRequestSchema)` to create a new message.
  */
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 21);
+  messageDesc(file_tidemark_v1_cluster, 22);
 
 /**
  * @generated from message tidemark.v1.DrainResponse
@@ -922,7 +975,7 @@ export type DrainResponse = Message<"tidemark.v1.DrainResponse"> & {
  * Use `create(DrainResponseSchema)` to create a new message.
  */
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 22);
+  messageDesc(file_tidemark_v1_cluster, 23);
 
 /**
  * @generated from message tidemark.v1.ListConnectionsRequest
@@ -955,7 +1008,7 @@ export type ListConnectionsRequest = Message<"tidemark.v1.ListConnectionsRequest
  * Use `create(ListConnectionsRequestSchema)` to create a new message.
  */
 export const ListConnectionsRequestSchema: GenMessage<ListConnectionsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 23);
+  messageDesc(file_tidemark_v1_cluster, 24);
 
 /**
  * @generated from message tidemark.v1.ListConnectionsResponse
@@ -981,7 +1034,7 @@ export type ListConnectionsResponse = Message<"tidemark.v1.ListConnectionsRespon
  * Use `create(ListConnectionsResponseSchema)` to create a new message.
  */
 export const ListConnectionsResponseSchema: GenMessage<ListConnectionsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 24);
+  messageDesc(file_tidemark_v1_cluster, 25);
 
 /**
  * @generated from message tidemark.v1.ClientConnection
@@ -1045,7 +1098,7 @@ export type ClientConnection = Message<"tidemark.v1.ClientConnection"> & {
  * Use `create(ClientConnectionSchema)` to create a new message.
  */
 export const ClientConnectionSchema: GenMessage<ClientConnection> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 25);
+  messageDesc(file_tidemark_v1_cluster, 26);
 
 /**
  * A subscription or a consumer.
@@ -1100,7 +1153,7 @@ export type ConnectedReader = Message<"tidemark.v1.ConnectedReader"> & {
  * Use `create(ConnectedReaderSchema)` to create a new message.
  */
 export const ConnectedReaderSchema: GenMessage<ConnectedReader> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 26);
+  messageDesc(file_tidemark_v1_cluster, 27);
 
 /**
  * @generated from message tidemark.v1.GetDiagnosticsRequest
@@ -1119,7 +1172,7 @@ export type GetDiagnosticsRequest = Message<"tidemark.v1.GetDiagnosticsRequest">
  * Use `create(GetDiagnosticsRequestSchema)` to create a new message.
  */
 export const GetDiagnosticsRequestSchema: GenMessage<GetDiagnosticsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 27);
+  messageDesc(file_tidemark_v1_cluster, 28);
 
 /**
  * All fields are for people, and their formats may change.
@@ -1161,7 +1214,7 @@ export type GetDiagnosticsResponse = Message<"tidemark.v1.GetDiagnosticsResponse
  * Use `create(GetDiagnosticsResponseSchema)` to create a new message.
  */
 export const GetDiagnosticsResponseSchema: GenMessage<GetDiagnosticsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 28);
+  messageDesc(file_tidemark_v1_cluster, 29);
 
 /**
  * All times of the archive are milliseconds since 1970.
@@ -1244,7 +1297,7 @@ export type ArchiveStatus = Message<"tidemark.v1.ArchiveStatus"> & {
  * Use `create(ArchiveStatusSchema)` to create a new message.
  */
 export const ArchiveStatusSchema: GenMessage<ArchiveStatus> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 29);
+  messageDesc(file_tidemark_v1_cluster, 30);
 
 /**
  * Every point between these times can be restored.
@@ -1273,7 +1326,7 @@ export type ArchiveWindow = Message<"tidemark.v1.ArchiveWindow"> & {
  * Use `create(ArchiveWindowSchema)` to create a new message.
  */
 export const ArchiveWindowSchema: GenMessage<ArchiveWindow> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 30);
+  messageDesc(file_tidemark_v1_cluster, 31);
 
 /**
  * @generated from message tidemark.v1.StartArchiveRequest
@@ -1320,7 +1373,7 @@ export type StartArchiveRequest = Message<"tidemark.v1.StartArchiveRequest"> & {
  * Use `create(StartArchiveRequestSchema)` to create a new message.
  */
 export const StartArchiveRequestSchema: GenMessage<StartArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 31);
+  messageDesc(file_tidemark_v1_cluster, 32);
 
 /**
  * @generated from message tidemark.v1.StartArchiveResponse
@@ -1382,7 +1435,7 @@ export type StartArchiveResponse = Message<"tidemark.v1.StartArchiveResponse"> &
  * Use `create(StartArchiveResponseSchema)` to create a new message.
  */
 export const StartArchiveResponseSchema: GenMessage<StartArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 32);
+  messageDesc(file_tidemark_v1_cluster, 33);
 
 /**
  * @generated from message tidemark.v1.StopArchiveRequest
@@ -1395,7 +1448,7 @@ export type StopArchiveRequest = Message<"tidemark.v1.StopArchiveRequest"> & {
  * Use `create(StopArchiveRequestSchema)` to create a new message.
  */
 export const StopArchiveRequestSchema: GenMessage<StopArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 33);
+  messageDesc(file_tidemark_v1_cluster, 34);
 
 /**
  * @generated from message tidemark.v1.StopArchiveResponse
@@ -1408,7 +1461,7 @@ export type StopArchiveResponse = Message<"tidemark.v1.StopArchiveResponse"> & {
  * Use `create(StopArchiveResponseSchema)` to create a new message.
  */
 export const StopArchiveResponseSchema: GenMessage<StopArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 34);
+  messageDesc(file_tidemark_v1_cluster, 35);
 
 /**
  * @generated from message tidemark.v1.FlushArchiveRequest
@@ -1421,7 +1474,7 @@ export type FlushArchiveRequest = Message<"tidemark.v1.FlushArchiveRequest"> & {
  * Use `create(FlushArchiveRequestSchema)` to create a new message.
  */
 export const FlushArchiveRequestSchema: GenMessage<FlushArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 35);
+  messageDesc(file_tidemark_v1_cluster, 36);
 
 /**
  * @generated from message tidemark.v1.FlushArchiveResponse
@@ -1440,7 +1493,7 @@ export type FlushArchiveResponse = Message<"tidemark.v1.FlushArchiveResponse"> &
  * Use `create(FlushArchiveResponseSchema)` to create a new message.
  */
 export const FlushArchiveResponseSchema: GenMessage<FlushArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 36);
+  messageDesc(file_tidemark_v1_cluster, 37);
 
 /**
  * @generated from message tidemark.v1.ScrubArchiveRequest
@@ -1459,7 +1512,7 @@ export type ScrubArchiveRequest = Message<"tidemark.v1.ScrubArchiveRequest"> & {
  * Use `create(ScrubArchiveRequestSchema)` to create a new message.
  */
 export const ScrubArchiveRequestSchema: GenMessage<ScrubArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 37);
+  messageDesc(file_tidemark_v1_cluster, 38);
 
 /**
  * @generated from message tidemark.v1.ScrubArchiveResponse
@@ -1485,7 +1538,7 @@ export type ScrubArchiveResponse = Message<"tidemark.v1.ScrubArchiveResponse"> &
  * Use `create(ScrubArchiveResponseSchema)` to create a new message.
  */
 export const ScrubArchiveResponseSchema: GenMessage<ScrubArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 38);
+  messageDesc(file_tidemark_v1_cluster, 39);
 
 /**
  * @generated from enum tidemark.v1.NodeState

@@ -272,7 +272,8 @@ export type ErasureReport = Message<"tidemark.v1.ErasureReport"> & {
   otherNames: string[];
 
   /**
-   * Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow.
+   * Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow, and about places that this
+   * call did not search.
    *
    * @generated from field: repeated string warnings = 7;
    */
@@ -479,7 +480,7 @@ export const ErasureStateSchema: GenEnum<ErasureState> = /*@__PURE__*/
  */
 export const Erasures: GenService<{
   /**
-   * Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It reads the whole
+   * Without `confirm`, reports what would be erased. With it, erases and returns when nothing is left. It may read the whole
    * boundary, so allow enough time. Repeat a call that fails or is cancelled with the same `id`.
    *
    * @generated from rpc tidemark.v1.Erasures.Erase

@@ -5,6 +5,8 @@
 
 mod connections;
 mod equal_disks;
+#[cfg(feature = "full")]
+mod file_snapshots;
 mod host_names;
 mod removed;
 mod scrub;

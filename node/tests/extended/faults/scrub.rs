@@ -14,8 +14,13 @@ use tidemark_node::cli::processes::{Cluster, ClusterOptions};
 use super::{PATIENCE, client, create, engines, files_below, ids, order, text_of, until};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tidemark");
-const STEPS: [&str; 4] =
-    ["copies its database", "applies the newest entries", "purges its old log", "removes its old database"];
+/// Node 1 and node 2 are killed in turn. The second one scrubs in place if it has RocksDB.
+const STEPS: [&str; 4] = [
+    "copies its database",
+    if cfg!(feature = "rocksdb") { "rewrites its files" } else { "applies the newest entries" },
+    "purges its old log",
+    "removes its old database",
+];
 
 async fn run(cluster: &Cluster, arguments: &str) -> String {
     let mut command = tokio::process::Command::new(PROGRAM);
@@ -221,9 +226,16 @@ async fn removed_data_leaves_all_files_although_one_member_is_down_and_others_ar
         assert_eq!(grep(&[&cluster.log_path(id)], &markers), BTreeSet::new(), "the output of node {id}");
     }
     for (file, path) in old_files {
-        assert_eq!(file.metadata().unwrap().nlink(), 0, "{} remains", path.display());
+        // A scrub in place keeps the clean table files.
+        let may_stay = path.extension().is_some_and(|extension| extension == "sst");
+        let is_gone = if may_stay { !path.exists() } else { file.metadata().unwrap().nlink() == 0 };
+        assert!(is_gone, "{} remains", path.display());
     }
-    assert!(run(&cluster, "cluster scrub --wait").await.contains("is finished"));
+    let copies = || std::fs::read_to_string(cluster.log_path(2)).unwrap().matches(STEPS[0]).count();
+    let before = copies();
+    assert_eq!(before == 0, cfg!(feature = "rocksdb"));
+    assert!(run(&cluster, "cluster scrub --full --wait").await.contains("is finished"));
+    assert_eq!(copies(), before + 1);
     cluster.kill_all().await.unwrap();
     cluster.start_all(PATIENCE).await.unwrap();
     run(&cluster, "cluster verify").await;

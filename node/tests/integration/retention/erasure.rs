@@ -182,3 +182,31 @@ async fn an_interrupted_erasure_says_so_and_another_node_finishes_it_without_the
     assert_eq!(operator.json(&format!("{command} --id {id} --yes")).await["events"], 4_000);
     assert_eq!(operator.json("count orders 'not email exists'").await["count"], 4_000);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_an_index_only_the_dry_run_searches_the_other_events_and_the_confirmation_says_so() {
+    let operator = Operator::new().await;
+    operator
+        .ok("boundary create shop && tidemark index create shop by_customer --field customer:text --wait")
+        .await;
+    operator
+        .ok("put shop Joined customer=c-7 'name=Ann Lee' && tidemark put shop Noted 'note=call Ann Lee'")
+        .await;
+    let query = tidemark_client::tag("customer").eq("c-7");
+    let mut request = v1::EraseRequest {
+        boundary: "shop".to_owned(),
+        query: Some(query.into()),
+        fields: vec!["name".to_owned()],
+        ..Default::default()
+    };
+    let planned = operator.client.erase(&request, Duration::from_secs(60)).await.unwrap();
+    let report = planned.report.unwrap();
+    assert_eq!((report.kept, report.warnings), (vec!["other events' field note".to_owned()], Vec::new()));
+
+    (request.id, request.confirm) = (planned.erasure.unwrap().id, true);
+    let report = operator.client.erase(&request, Duration::from_secs(60)).await.unwrap().report.unwrap();
+    assert_eq!((report.changed.unwrap().events, report.kept.len()), (1, 0));
+    assert!(report.warnings[0].contains("the report of its dry run lists those"), "{:?}", report.warnings);
+    let left = operator.ok("read shop customer=c-7").await;
+    assert!(left.contains("Joined") && !left.contains("Ann Lee"), "{left}");
+}

@@ -248,7 +248,7 @@ pub struct LogNotFlushed {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotChunk {
-    #[prost(oneof = "snapshot_chunk::Part", tags = "1, 2, 3")]
+    #[prost(oneof = "snapshot_chunk::Part", tags = "1, 2, 3, 4")]
     pub part: ::core::option::Option<snapshot_chunk::Part>,
 }
 /// Nested message and enum types in `SnapshotChunk`.
@@ -261,6 +261,8 @@ pub mod snapshot_chunk {
         Block(super::SnapshotBlock),
         #[prost(message, tag = "3")]
         Trailer(super::SnapshotTrailer),
+        #[prost(message, tag = "4")]
+        Piece(super::FilePiece),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -278,6 +280,72 @@ pub struct SnapshotHeader {
     pub last_log_id: ::core::option::Option<crate::record::LogId>,
     #[prost(message, optional, tag = "6")]
     pub membership: ::core::option::Option<crate::record::StoredMembership>,
+    /// These three describe the state, and are 0 from older releases.
+    #[prost(uint32, tag = "7")]
+    pub feature_level: u32,
+    #[prost(uint64, tag = "8")]
+    pub events: u64,
+    #[prost(uint64, tag = "9")]
+    pub event_bytes: u64,
+    /// Set if files follow instead of rows. The trailer's `row_count` is then their number, and it has no digest.
+    #[prost(message, optional, tag = "10")]
+    pub files: ::core::option::Option<SnapshotFiles>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OfferFilesRequest {
+    /// The sender's engine and release.
+    #[prost(string, tag = "1")]
+    pub format: ::prost::alloc::string::String,
+    /// The id of the latest scrub that the sender's files have had.
+    #[prost(uint64, tag = "2")]
+    pub scrubbed: u64,
+    /// The state that the receiver needs at least.
+    #[prost(message, optional, tag = "3")]
+    pub last_log_id: ::core::option::Option<crate::record::LogId>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OfferFilesResponse {
+    #[prost(bool, tag = "1")]
+    pub wants_files: bool,
+    /// The complete files of earlier attempts.
+    #[prost(message, repeated, tag = "2")]
+    pub kept: ::prost::alloc::vec::Vec<KeptFile>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptFile {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// BLAKE3.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub hash: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SnapshotFiles {
+    /// These two as in `OfferFilesRequest`.
+    #[prost(string, tag = "1")]
+    pub format: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub scrubbed: u64,
+    /// Of all files.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// The names of the kept files that the snapshot has, too.
+    #[prost(string, repeated, tag = "4")]
+    pub kept_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The next bytes of a file. Files follow one another.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FilePiece {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub data: ::prost::bytes::Bytes,
+    /// The BLAKE3 of the file, in its last piece.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub hash: ::prost::bytes::Bytes,
+    /// The receiver has kept a file with this name and hash, so this only piece has no data.
+    #[prost(bool, tag = "4")]
+    pub is_kept: bool,
 }
 /// Sorted rows: (key length, key, value length, value) with LEB128 lengths, compressed with LZ4.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -811,6 +879,12 @@ pub struct DescribeResponse {
     /// As in `tidemark.v1.MemberInfo`.
     #[prost(uint32, optional, tag = "39")]
     pub indexed_percent: ::core::option::Option<u32>,
+    /// Each an encoded `tidemark.v1.Operation`.
+    #[prost(bytes = "bytes", repeated, tag = "40")]
+    pub operations: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// As in `tidemark.v1.MemberInfo`.
+    #[prost(uint64, tag = "41")]
+    pub snapshot_needs_bytes: u64,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

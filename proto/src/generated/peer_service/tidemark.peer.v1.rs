@@ -214,7 +214,32 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("tidemark.peer.v1.Peer", "TransferLeader"));
             self.inner.unary(req, path, codec).await
         }
-        /// Streams a header, blocks and a trailer, on a separate connection.
+        /// Asks whether the receiver takes a snapshot as files. A member that does not know the call gets rows.
+        pub async fn offer_files(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::peer::OfferFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::peer::OfferFilesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.peer.v1.Peer/OfferFiles",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.peer.v1.Peer", "OfferFiles"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Streams a header, blocks of rows or pieces of files, and a trailer, on a separate connection.
         pub async fn install_snapshot(
             &mut self,
             request: impl tonic::IntoStreamingRequest<
@@ -553,7 +578,15 @@ pub mod peer_server {
             tonic::Response<crate::peer::TransferLeaderResponse>,
             tonic::Status,
         >;
-        /// Streams a header, blocks and a trailer, on a separate connection.
+        /// Asks whether the receiver takes a snapshot as files. A member that does not know the call gets rows.
+        async fn offer_files(
+            &self,
+            request: tonic::Request<crate::peer::OfferFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::peer::OfferFilesResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Streams a header, blocks of rows or pieces of files, and a trailer, on a separate connection.
         async fn install_snapshot(
             &self,
             request: tonic::Request<tonic::Streaming<crate::peer::SnapshotChunk>>,
@@ -933,6 +966,51 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TransferLeaderSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.peer.v1.Peer/OfferFiles" => {
+                    #[allow(non_camel_case_types)]
+                    struct OfferFilesSvc<T: Peer>(pub Arc<T>);
+                    impl<
+                        T: Peer,
+                    > tonic::server::UnaryService<crate::peer::OfferFilesRequest>
+                    for OfferFilesSvc<T> {
+                        type Response = crate::peer::OfferFilesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::peer::OfferFilesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::offer_files(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OfferFilesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -1515,6 +1515,11 @@ pub struct BackupHeader {
     /// It has the hashes of passwords and tokens.
     #[prost(bool, tag = "11")]
     pub credentials: bool,
+    /// Of the state, and of its events. Both are 0 from older releases.
+    #[prost(uint32, tag = "12")]
+    pub feature_level: u32,
+    #[prost(uint64, tag = "13")]
+    pub event_bytes: u64,
 }
 /// A change of consumer groups that takes effect only in the named incarnations of their boundaries.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2119,6 +2124,57 @@ pub struct ArchiveManifest {
     /// The latest scrub that the newest timeline has asked for and got.
     #[prost(uint64, tag = "8")]
     pub scrubbed: u64,
+    /// The parts that a base which is not complete has so far. The next writer reuses them.
+    #[prost(message, optional, tag = "9")]
+    pub unfinished: ::core::option::Option<UnfinishedBase>,
+}
+/// Names an `ArchivePartList` that has only `parts`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnfinishedBase {
+    /// These three as in `ArchiveBase`.
+    #[prost(uint64, tag = "1")]
+    pub timeline: u64,
+    #[prost(uint64, tag = "2")]
+    pub record: u64,
+    #[prost(fixed64, tag = "3")]
+    pub random: u64,
+    /// From 1.
+    #[prost(uint64, tag = "4")]
+    pub list: u64,
+}
+/// A base from feature level 29 on. `head`, the objects of the parts and `tail` together are a backup.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchivePartList {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub head: ::prost::bytes::Bytes,
+    /// In key order.
+    #[prost(message, repeated, tag = "2")]
+    pub parts: ::prost::alloc::vec::Vec<ArchivePart>,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub tail: ::prost::bytes::Bytes,
+}
+/// One block of rows, which several bases may share.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchivePart {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub first_key: ::prost::bytes::Bytes,
+    /// BLAKE3 and size of the block before compression.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub hash: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    /// The name of its object: these two of the base that wrote it, and a number from 1.
+    #[prost(uint64, tag = "4")]
+    pub record: u64,
+    #[prost(fixed64, tag = "5")]
+    pub random: u64,
+    #[prost(uint64, tag = "6")]
+    pub number: u64,
+    /// The key that encrypts it, and the time of that base.
+    #[prost(fixed64, tag = "7")]
+    pub key_id: u64,
+    #[prost(uint64, tag = "8")]
+    pub clock_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ArchiveTimeline {
@@ -2177,6 +2233,7 @@ pub struct ArchiveBase {
     /// The rest of its name.
     #[prost(fixed64, tag = "4")]
     pub random: u64,
+    /// 0 from feature level 29 on, where the base is an `ArchivePartList`.
     #[prost(uint64, tag = "5")]
     pub parts: u64,
     /// Of the state.

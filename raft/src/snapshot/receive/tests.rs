@@ -60,7 +60,7 @@ fn snapshot_of(environment: &Environment, term: u64) -> Stream<SnapshotChunk> {
         meta_log_id: Some(applied),
         membership: StoredMembership::default(),
     };
-    let source = Source { snapshot: db.snapshot().expect("readable") };
+    let source = Source { snapshot: db.snapshot().expect("readable"), databases: None };
     let options = Options { block_bytes: 256, bytes_per_second: 1 << 30 };
     send(environment.clone(), source, header, &options)
 }
@@ -72,7 +72,7 @@ async fn a_snapshot_whose_sender_is_silent_makes_way_for_that_of_the_next_leader
     let (engine, vfs) = (Arc::new(ModelEngine::new(ModelDisk::new())), Arc::clone(&environment.vfs));
     let databases = Databases::open(engine, vfs, Path::new("/kv")).expect("the disk is empty");
     let (_progress, applied) = watch::channel(Progress::default());
-    let receiver = Arc::new(Receiver::new(Arc::new(databases), CLUSTER, 0, applied));
+    let receiver = Arc::new(Receiver::new(Arc::new(databases), CLUSTER, 0, applied, Arc::default()));
 
     let (begun, has_begun) = tokio::sync::oneshot::channel();
     let mut begun = Some(begun);
@@ -133,7 +133,7 @@ async fn a_replica_without_room_for_a_snapshot_reports_its_disk() {
     let databases = Databases::open(engine, Arc::clone(&environment.vfs), Path::new("/kv"));
     let databases = Arc::new(databases.expect("the first database has room"));
     let (_progress, applied) = watch::channel(Progress::default());
-    let receiver = Receiver::new(Arc::clone(&databases), CLUSTER, 0, applied);
+    let receiver = Receiver::new(Arc::clone(&databases), CLUSTER, 0, applied, Arc::default());
     assert_eq!(*databases.fault().borrow(), None);
 
     let refused = receiver.receive(&environment, snapshot_of(&environment, 1)).await;
@@ -149,7 +149,7 @@ async fn a_failure_in_the_database_that_a_snapshot_fills_is_reported() {
     let databases = Databases::open(Arc::new(engine.clone()), Arc::clone(&environment.vfs), Path::new("/kv"));
     let databases = Arc::new(databases.expect("the disk is empty"));
     let (_progress, applied) = watch::channel(Progress::default());
-    let receiver = Receiver::new(Arc::clone(&databases), CLUSTER, 0, applied);
+    let receiver = Receiver::new(Arc::clone(&databases), CLUSTER, 0, applied, Arc::default());
 
     engine.has(Trouble::Space);
     let refused = receiver.receive(&environment, snapshot_of(&environment, 1)).await;

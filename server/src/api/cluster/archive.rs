@@ -80,7 +80,7 @@ impl Api {
         self.reads.serving(deadline).await?;
         let (lost, mut scrub_id) = (self.archiver.windows(deadline).await?, 0);
         if request.confirm {
-            scrub_id = self.scrub(&v1::ScrubRequest {}, deadline).await?.scrub_id;
+            scrub_id = self.scrub(&v1::ScrubRequest::default(), deadline).await?.scrub_id;
             self.archiver.record(ArchiveEvent::ScrubRequested {}, author(), deadline).await?;
         }
         Ok(v1::ScrubArchiveResponse { scrub_id, lost })

@@ -11,6 +11,7 @@ mod members;
 use std::time::Duration;
 
 use futures::{StreamExt, stream::FuturesUnordered};
+use prost::Message;
 use tidemark_proto::{ApiError, peer, v1};
 use tidemark_raft::{MemberStatus, Role, clocks::Clocks, disk_health::DiskProblem, peer::PeerError};
 use tidemark_state_machine::{conditional::due, index::backfill::indexed_percent, scrub::ScrubEvent};
@@ -102,6 +103,14 @@ impl Api {
             archive_problem: self.archiver.problem(),
             archive_held_bytes: self.raft.held_bytes(),
             archive_report: self.archiver.own_report(),
+            operations: self
+                .raft
+                .operations()
+                .running()
+                .iter()
+                .map(|running| running.encode_to_vec().into())
+                .collect(),
+            snapshot_needs_bytes: self.raft.snapshot_needs_bytes().unwrap_or(0),
         }
     }
 
@@ -156,11 +165,12 @@ impl Api {
     /// [`ApiError`]. After a repeated request, members that have begun scrub twice.
     pub async fn scrub(
         &self,
-        _: &v1::ScrubRequest,
+        request: &v1::ScrubRequest,
         deadline: Instant,
     ) -> Result<v1::ScrubResponse, ApiError> {
         self.reads.serving(deadline).await?;
-        let position = self.scrubber.save(ScrubEvent::Requested, author(), deadline).await?;
+        let event = if request.full { ScrubEvent::RequestedFull } else { ScrubEvent::Requested };
+        let position = self.scrubber.save(event, author(), deadline).await?;
         Ok(v1::ScrubResponse { scrub_id: position.parts().1.get() })
     }
 
@@ -273,6 +283,12 @@ impl Api {
                 disk_problem: described.disk_problem,
                 draining: described.draining,
                 indexed_percent: described.indexed_percent,
+                operations: described
+                    .operations
+                    .into_iter()
+                    .filter_map(|bytes| Message::decode(bytes).ok())
+                    .collect(),
+                snapshot_needs_bytes: described.snapshot_needs_bytes,
                 removal_waits_for_clock: described.removal_waits_for_clock,
                 archive_configured: described.archive_configured,
                 archive_problem: described.archive_problem,

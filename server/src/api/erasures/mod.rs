@@ -5,11 +5,12 @@ mod run;
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use tidemark_proto::{ApiError, v1};
+use tidemark_raft::{Operation, Operations};
 use tidemark_state_machine::{
     Boundary, Fault,
     catalog::schemas,
     command::{FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_PREVIEWS},
-    erasure::{self, ErasureRow, ErasureState, Plan, Planner},
+    erasure::{self, ErasureRow, ErasureState, Pass, Plan, Planner},
     read::{self, Budget},
     scrub::Scrubs,
 };
@@ -31,12 +32,21 @@ fn step_deadline() -> Instant {
     Instant::now() + STEP_TIMEOUT
 }
 
-/// Ends a search when its caller has gone away.
-struct WhileAwaited(CancellationToken);
+/// Reports the progress of a search, and ends it when its caller has gone away.
+struct WhileAwaited {
+    is_abandoned: CancellationToken,
+    operations: Operations,
+    operation: Option<Operation>,
+}
 
 impl Budget for WhileAwaited {
     fn spend(&mut self) -> bool {
-        !self.0.is_cancelled()
+        self.operation.iter_mut().for_each(Operation::count);
+        !self.is_abandoned.is_cancelled()
+    }
+
+    fn expect(&mut self, rows: u64) {
+        self.operation = Some(self.operations.begin("searches a boundary for an erasure", rows));
     }
 }
 
@@ -79,7 +89,12 @@ impl Api {
         let (own, message) = (Arc::clone(&schemas), request.clone());
         let planner =
             self.environment.blocking(move || renames::erasure_planner(valid, &own, &message)).await?;
-        let (planner, Plan { steps, report }) = self.plan_erasure(planner, &boundary).await?;
+        let pass = match (known.is_some() || request.release_all, request.confirm) {
+            (true, _) => Pass::Repeat,
+            (false, false) => Pass::DryRun,
+            (false, true) => Pass::Confirmation,
+        };
+        let (planner, Plan { steps, report }) = self.plan_erasure(planner.for_pass(pass), &boundary).await?;
         let (warnings, mut report) =
             self.environment.blocking(move || (renames::warnings(&report, &schemas), report)).await;
         let before = known.as_ref().map(|(row, _)| row.clone());
@@ -146,6 +161,11 @@ impl Api {
         self.reads.fresh_enough(ReadLevel::Linearizable, step_deadline()).await?;
         let (db, boundary, awaited) = (self.raft.database(), boundary.clone(), CancellationToken::new());
         let _cancels = awaited.clone().drop_guard();
+        let mut budget = WhileAwaited {
+            is_abandoned: awaited,
+            operations: self.raft.operations().clone(),
+            operation: None,
+        };
         let search = move || {
             let view = db.snapshot().map_err(|error| errors::fault(&error.into()))?;
             let current = read::boundary(&*view, boundary.hash()).map_err(|fault| errors::fault(&fault))?;
@@ -154,7 +174,7 @@ impl Api {
             }) {
                 return Err(ApiError::BoundaryDeleted { boundary: boundary.definition.name });
             }
-            let plan = planner.plan(&*view, &boundary, &mut WhileAwaited(awaited));
+            let plan = planner.plan(&*view, &boundary, &mut budget);
             Ok((planner, plan.map_err(|error| convert::plan_error(&error))?))
         };
         self.environment.background(search).await

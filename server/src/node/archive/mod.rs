@@ -55,7 +55,8 @@ pub async fn open(config: &Config) -> Result<Archive, Error> {
     let directory = directory.ok().and_then(|done| Some(done.ok()?.ok()?.display().to_string()));
     let place = directory.unwrap_or_else(|| url.trim_end_matches('/').to_owned());
     Ok(Archive::new(store, Arc::new(keys), Arc::new(SystemClock::default()), Arc::new(SystemRandom))
-        .at_place(place))
+        .at_place(place)
+        .with_part_bytes(settings.part_bytes.try_into().unwrap_or(usize::MAX)))
 }
 
 /// What a promotion of the standbys with this configuration names.

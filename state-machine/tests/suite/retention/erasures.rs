@@ -9,7 +9,7 @@ use tidemark_state_machine::{
     EraseOutcome, Event, Fence, GroupDefinition, Holder, IndexDefinition, IndexField, LeaseName, ValueType,
     consumer_group::{self, definition::Ordering},
     counters::counters,
-    erasure::{Field, MATCHES_MAX, PlanError, Planner, Request, Selection},
+    erasure::{Field, MATCHES_MAX, Pass, PlanError, Planner, Request, Selection},
     query::Matcher,
     read::{PageRequest, PreparedQuery},
 };
@@ -67,6 +67,8 @@ struct Erasure {
     request: Request,
     address: String,
     planner: Planner,
+    /// It never uses an index.
+    scanner: Planner,
     steps: VecDeque<EraseRows>,
 }
 
@@ -201,6 +203,7 @@ impl History {
         let all = [
             (&["email"][..], None),
             (&["town"], None),
+            (&["person"], None),
             (&["person", "email"], None),
             (&["__eventType", "town"], None),
             (&["person"], without_address),
@@ -232,7 +235,9 @@ impl History {
         let address = self.address(person);
         self.generations[person] += 1;
         self.run.wait(1);
-        Erasure { planner: Planner::new(request.clone()), request, address, steps: VecDeque::new() }
+        let [planner, scanner] =
+            [Pass::DryRun, Pass::Repeat].map(|pass| Planner::new(request.clone()).for_pass(pass));
+        Erasure { planner, scanner, request, address, steps: VecDeque::new() }
     }
 
     fn rows_with(&self, text: &str) -> Vec<Bytes> {
@@ -251,12 +256,17 @@ impl History {
         if let Some(step) = erasure.steps.pop_front() {
             self.take(step);
         } else {
-            erasure.steps = erasure
-                .planner
-                .plan(&*self.run.replica.snapshot(), &self.run.boundary(), &mut Unlimited)
-                .unwrap()
-                .steps
-                .into();
+            let [mut plan, scanned] = [&mut erasure.planner, &mut erasure.scanner].map(|planner| {
+                planner.plan(&*self.run.replica.snapshot(), &self.run.boundary(), &mut Unlimited).unwrap()
+            });
+            // Only the first plan's is used, and later ones miss the changed events.
+            plan.report.reach = scanned.report.reach.clone();
+            assert_eq!(
+                (&plan.steps, plan.report),
+                (&scanned.steps, scanned.report),
+                "indexes change the plan"
+            );
+            erasure.steps = plan.steps.into();
             if erasure.steps.is_empty() {
                 return assert_eq!(self.rows_with(&erasure.address), [""; 0], "an erased value remains");
             }
@@ -327,6 +337,7 @@ impl History {
             Step::Erase(person) => self.erase(person),
             Step::Interrupt => {
                 let Some(erasure) = &mut self.erasure else { return };
+                erasure.scanner = Planner::new(erasure.request.clone());
                 (erasure.planner, erasure.steps) = (Planner::new(erasure.request.clone()), VecDeque::new());
             }
         }

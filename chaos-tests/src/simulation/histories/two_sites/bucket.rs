@@ -14,7 +14,7 @@ use tidemark_raft::archive::{Error, KeySource, Keys, Store};
 use tokio::time::sleep;
 
 pub(super) const RECORDS: &str = "0/log";
-pub(super) const BASES: &str = "0/base";
+pub(super) const BASES: &str = "0/parts";
 
 pub(super) const FAST: Duration = Duration::from_millis(20);
 

@@ -62,7 +62,8 @@ impl<'r> Location<'r> {
             Config::load(&Sources { flags, ..Sources::default() }).expect("the settings are valid").config;
         let connection = Arc::new(Connection::new(random.random(), Arc::clone(bucket)));
         let (clock, random) = (SimulatedClock::new(0, 0), SimulatedRandom::new(random.random()));
-        let archive = Archive::new(connection.clone(), connection.clone(), Arc::new(clock), Arc::new(random));
+        let archive = Archive::new(connection.clone(), connection.clone(), Arc::new(clock), Arc::new(random))
+            .with_part_bytes(crate::simulation::archive::PART_BYTES);
         site.nodes().nodes.values().for_each(|node| node.belong_to_site(&config, &archive));
         let location = Self { name, site, standbys: Vec::new(), config, archive, connection, record };
         location.connect(Some(FAST));

@@ -14,7 +14,7 @@ use tokio::{task::JoinSet, time::sleep};
 use crate::simulation::{
     cluster::HEALTHY_SYNC,
     histories::{restore::copy, site::SEGMENT_BYTES},
-    node::Node,
+    node::{Node, engine},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -39,7 +39,11 @@ impl SimulatedStandby {
             cluster: Some(founders),
             group_id: 0,
             members,
-            engine: Arc::new(ModelEngine::new(disk.clone())),
+            engine: engine::of_node(
+                node.id(),
+                ModelEngine::new(disk.clone()),
+                Arc::new(tidemark_raft::vfs::RealVfs),
+            ),
             segment_bytes: SEGMENT_BYTES,
         };
         Self { node, target, disk, process: JoinSet::new(), directory }
