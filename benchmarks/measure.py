@@ -22,7 +22,7 @@ from tables.figures import Settings, progress
 
 ALL = ["peers", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
 OTHERS = ["builds", "counts", "schemas", "profile", "console", "clients", "rush", "projections", "models", "retention", "archive", "soak"]
-OTHERS += ["restarts", "zones", "neighbours"]
+OTHERS += ["restarts", "zones", "neighbours", "upkeep"]
 SLOW_SYNCS = ["peers", "--slow-syncs", "--only", "conditions", "decisions"]
 RELEASE = TARGET / "dist/tidemark"
 SECONDS_MIN = 3

@@ -414,6 +414,7 @@ installation() {
 }
 
 securing() { scripts/check/check-securing.py "$(scripts/setup/program-of.sh "${baselines[0]}")" "$target/debug/tidemark"; }
+upkeep() { scripts/check/check-upkeep.py "$built/bin/tidemark" "$(scripts/setup/program-of.sh "${baselines[-1]}")"; }
 imports() { scripts/check/check-imports.py --engine sqlite "$built/bin/tidemark"; }
 
 tier_release-check() {
@@ -434,6 +435,7 @@ tier_release-check() {
     check_packages
     step "packages" make packages
     step "imports that are killed, resumed and repeated" imports
+    step "scrubs in place, shared parts, snapshots as files, compression and indexed erasures" upkeep
     step "webhooks while everything is killed" webhooks "$built/bin/tidemark" --events 10000 --kills 5
     if [ "$(id -u)" = 0 ]; then
         step "each package installs and runs" scripts/check/check-packages.sh "$target/packages"

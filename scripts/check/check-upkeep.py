@@ -1,0 +1,279 @@
+#!/usr/bin/env python3
+"""Checks the upkeep of a large RocksDB store at a small scale: scrubs, bases, snapshots, compression and erasures.
+
+    scripts/check/check-upkeep.py target/release/tidemark "$(scripts/setup/program-of.sh 588dd32)"
+
+The part `scrub` needs root for a small disk, and compiles RocksDB's sst_dump from the prebuilt library.
+"""
+
+import argparse
+import re
+import secrets
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+
+from client_folders import ROOT
+from local_nodes import Program, wait_until
+from shop import ARCHIVE, BOUNDARY, Shop, settle
+
+MIB = 1 << 20
+SIZES = ["--engine=rocksdb", "--storage-memtable-bytes=1MiB", "--storage-flush-interval-ms=1000"]
+SHORT_LOG = ["--raft-segment-bytes=4MiB", "--raft-snapshot-log-bytes=4MiB", "--raft-keep-log-bytes=1MiB"]
+SHORT_LOG += ["--limits-max-event-bytes=128KiB", "--limits-max-save-bytes=256KiB", "--sequencer-entry-bytes=256KiB"]
+SHORT_LOG += ["--limits-max-entry-bytes=1MiB"]
+SCALED = ["--storage-table-file-bytes=1MiB", "--storage-compress-above-bytes=4MiB", "--archive-part-bytes=1MiB"]
+SST_DUMP = '#include "rocksdb/sst_dump_tool.h"\nint main(int n, char **a) { return rocksdb::SSTDumpTool().Run(n, a); }'
+
+
+def size(directory: Path) -> int:
+    return int(subprocess.run(["du", "-sB1", directory], capture_output=True, text=True, check=False).stdout.partition("\t")[0] or 0)
+
+
+def compile_sst_dump(directory: Path) -> Path:
+    library = Path(subprocess.check_output([ROOT / "scripts/setup/rocksdb-prebuilt.sh"], text=True).strip())
+    words = ["c++", "-std=c++20", f"-I{library.parent}/include", "-xc++", "-", "-xnone", f"-L{library}", "-lrocksdb"]
+    words += [f"{library.parent}/lib/liblz4.so", f"-Wl,-rpath,{library.parent}/lib", f"-o{directory}/sst_dump"]
+    # GNU ld 2.40 relaxes calls in this library to wrong addresses.
+    subprocess.run([*words, "-Wl,--no-relax"], input=SST_DUMP, text=True, check=True)
+    return directory / "sst_dump"
+
+
+def files_with(shop: Shop, sst_dump: Path, secret: str) -> list[str]:
+    """Searches the bytes of all files, and all versions of all rows in table files."""
+    wanted, found = [secret.encode(), secret.encode().hex().upper().encode()], []
+    for path in (path for path in (shop.directory / "n1").rglob("*") if path.is_file() and path.name != "reserve"):
+        content = path.read_bytes()
+        if path.suffix == ".sst":
+            dumped = subprocess.check_output([sst_dump, f"--file={path}", "--command=scan"])
+            assert b" => " in dumped, f"{path} cannot be read"
+            content += dumped
+        if any(text in content for text in wanted):
+            found.append(path.name)
+    return found
+
+
+def scrub(shop: Shop, options: argparse.Namespace) -> None:
+    sst_dump, disk, secret = compile_sst_dump(shop.directory), shop.directory / "n1", secrets.token_hex(12)
+    disk.mkdir()
+    with ExitStack() as stack:
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2g", "none", disk], check=True)
+        stack.callback(subprocess.check_call, ["umount", "--lazy", str(disk)])
+        shop.flags += [*(f"--fault={fault}" for fault in options.fault), "--limits-min-free-bytes=8MiB"]
+        shop.open()
+        # As keys of an index, the values also get into the manifest.
+        shop.program.output("index", "create", BOUNDARY, "by_alias", "--field=alias:text", "--wait")
+        for tenth in range(1, 11):
+            for customer, value in ("first", secret), ("second", "plain"):
+                aliases = ",".join(f'"{value}{secrets.token_hex(20)}"' for _ in range(30))
+                shop.program.output("put", BOUNDARY, "Named", f"customer={customer}", f"alias:=[{aliases}]")
+            shop.grow_to(options.orders * tenth // 10)
+        shop.program.output("boundary", "create", "gone")
+        shop.program.output("index", "create", "gone", "by_alias", "--field=alias:text", "--wait")
+        lines = (f'{{"event_type":"Named","data":{{"alias":"{secret}{secrets.token_hex(60)}"}}}}\n' for _ in range(20_000))
+        shop.program.output("append", "gone", "-", typed="".join(lines))
+        time.sleep(3)
+        shop.stop(1)
+        assert any(name.endswith(".sst") for name in files_with(shop, sst_dump, secret))
+        shop.start(1)
+        shop.wait_until_serving()
+        subprocess.run(["mount", "-o", f"remount,size={max(size(disk) * 10 // 7, options.disk_min * MIB)}", disk], check=True)
+
+        with shop.load("--rate=100", "--timeout=60") as report:
+            backup = shop.program.start("backup", "--to=held.backup")
+            wait_until("the backup begins", lambda: any(path.stat().st_size for path in shop.directory.glob("*held.backup*")), pause=0.002)
+            backup.send_signal(signal.SIGSTOP)
+            shop.program.output("erase", BOUNDARY, "customer=first", "--fields=alias", "--yes")
+            shop.program.output("boundary", "delete", "gone", "--confirm=gone")
+            shop.program.output("cluster", "scrub")
+            wait_until("the scrub waits for the backup", lambda: "waits until its older readers" in shop.log(1))
+            time.sleep(12)
+            backup.kill()
+            backup.wait()
+            for pause in options.kills:
+                begun = shop.log(1).count("scrub: this node rewrites its files")
+                wait_until("the scrub begins again", partial(has_begun, shop, begun))
+                time.sleep(pause)
+                shop.kill(1)
+                shop.start(1)
+            shop.wait_until_serving()
+            shop.program.output("cluster", "scrub", "--wait")
+        shop.stop(1)
+        assert (left := files_with(shop, sst_dump, secret)) == [], f"erased values remain in {left}"
+        assert "copies its database" not in shop.log(1) and report["errors"] == 0, report
+
+        shop.start(1)
+        shop.wait_until_serving()
+        is_of_events = partial(subprocess.check_output, text=True, errors="replace")
+        old = {
+            inode: path.open("rb")
+            for inode, path in shop.tables(1).items()
+            if "column family name: events" in is_of_events([sst_dump, f"--file={path}", "--show_properties"])
+        }
+        assert shop.ask("erase", BOUNDARY, "customer=second", "--fields=alias", "--yes")["events"] == 10
+        shop.program.output("cluster", "scrub", "--wait")
+        rewritten = len(old.keys() - shop.tables(1).keys())
+        print(f"no file has the values after {len(options.kills)} kills; a second scrub rewrote {rewritten} of {len(old)} files of events")
+        assert rewritten <= 15
+        shop.kill()
+
+
+def has_begun(shop: Shop, before: int) -> bool:
+    """Asks for another scrub if the latest one is over."""
+    if (status := shop.program.run("cluster", "status", "--json")).returncode == 0 and '"progress":null' in status.stdout:
+        shop.program.run("cluster", "scrub")
+    return shop.log(1).count("scrub: this node rewrites its files") > before
+
+
+def bases(shop: Shop, options: argparse.Namespace) -> None:
+    shop.open()
+    shop.grow_to(options.orders)
+    for number in 2, 3:
+        shop.start(number, "--engine=sqlite")
+        shop.wait_until_caught_up(number)
+    settle()
+    shop.start_archive()
+    first = shop.base_bytes()
+    shop.grow_to(shop.events() * 101 // 100)
+    for number in "2", "3":
+        shop.program.output("cluster", "promote", number)
+    shop.program.output("cluster", "drain", "1")
+    settle()
+    shop.take_base()
+    assert "the archive has a new base" in shop.log(2) + shop.log(3), "a member with SQLite has written it"
+    share = (shop.base_bytes() - first) / first
+    shop.program.output("archive", "flush")
+    assert shop.ask("archive", "verify", "--replay", "--scratch=.", *ARCHIVE)["replayed"] == 1
+    print(f"after 1 % of growth, a base from the other engine uploaded {share:.1%} of {first / MIB:.0f} MiB")
+    assert share < 0.05
+
+
+def snapshots(shop: Shop, options: argparse.Namespace) -> None:
+    shop.open("--raft-snapshot-bytes-per-second=8MiB")
+    shop.grow_to(options.orders)
+    shop.program.output("cluster", "scrub", "--wait")
+    incoming, database, sent = shop.directory / "n2/kv/incoming", size(shop.directory / "n1/kv"), 0
+
+    def written() -> int:
+        return int(re.findall(r"^wchar: (\d+)", Path(f"/proc/{shop.nodes[2].pid}/io").read_text(), re.MULTILINE)[0])
+
+    with shop.load("--rate=100"):
+        for quarter in (1, 2, 3):
+            shop.start(2)
+            wait_until("more has arrived", partial(has_grown, incoming, database * quarter // 4))
+            sent += written()
+            shop.kill(2)
+        shop.start(2)
+        shop.wait_until_caught_up(2)
+    sent += int(re.findall(r"received a snapshot .*sent_bytes=(\d+)", shop.log(2))[0])
+    assert shop.ask("cluster", "verify")["equal"] and "this node builds its indexes" not in shop.log(2)
+    indexed = re.findall(r"^(\S+)Z .*(?:installed a snapshot|the indexes are built)", shop.log(2), re.MULTILINE)[-2:]
+    print(f"three kills: {sent / database:.2f} databases were sent; installed and indexed at {' and '.join(indexed)}")
+    assert sent < 1.3 * database
+    shop.start(3, "--engine=sqlite")
+    shop.wait_until_caught_up(3)
+    assert "received a snapshot rows=" in shop.log(3) and shop.ask("cluster", "verify")["equal"]
+
+
+def has_grown(directory: Path, to: int) -> bool:
+    return size(directory) >= to
+
+
+def compression(shop: Shop, options: argparse.Namespace) -> None:
+    previous, own_flags = Program(options.previous, shop.directory), shop.flags
+    shop.flags = [flag for flag in own_flags if flag not in SCALED]
+    shop.start(1, build=previous)
+    shop.wait_until_serving()
+    wait_until("the level is agreed", lambda: shop.ask("cluster", "status")["feature_level"] == shop.member(1)["feature_level"])
+    level = shop.member(1)["feature_level"]
+    shop.stop(1)
+    shop.open(*SCALED, f"--feature-level={level}")
+    if options.flights:
+        shop.program.output("index", "drop", BOUNDARY, "by_customer")
+        for field in "flightId", "tailnum":
+            shop.program.output("index", "create", BOUNDARY, f"by_{field.lower()}", f"--field={field}:text")
+        shop.program.output("append", BOUNDARY, str(options.flights.resolve()))
+    else:
+        shop.grow_to(options.orders)
+    settle()
+    shop.program.output("cluster", "scrub", "--wait")
+    before = size(shop.directory / "n1/kv") / shop.events()
+    shop.start(2, build=previous)
+    shop.wait_until_caught_up(2)
+    assert "received a snapshot rows=" in shop.log(2) and shop.ask("cluster", "verify")["equal"]
+    shop.program.output("cluster", "remove", "2")
+    shop.kill(2)
+    shop.stop(1)
+    assert "compressed with zstd" not in shop.log(1)
+    shop.start(1, build=previous)
+    shop.wait_until_serving()
+    assert shop.ask("cluster", "verify")["equal"]
+    shop.stop(1)
+
+    shop.flags = own_flags
+    shop.start(1)
+    shop.wait_until_serving()
+    wait_until("the level rises", lambda: shop.ask("cluster", "status")["feature_level"] > level)
+    shop.program.output("cluster", "scrub", "--full", "--wait")
+    shop.program.output("cluster", "scrub", "--wait")
+    after = sum(path.stat().st_size for path in shop.tables(1).values()) / shop.events()
+    print(f"the previous release got rows and opened the data; then {before:.0f} bytes per event became {after:.0f}")
+    assert after < (85 if options.flights else 0.65 * before)
+
+
+def erasure(shop: Shop, options: argparse.Namespace) -> None:
+    shop.open("--storage-block-cache-bytes=4MiB")
+    shop.grow_to(options.orders)
+    shop.program.output("cluster", "scrub", "--wait")
+    customer, counts = shop.customer(), Path(f"/proc/{shop.nodes[1].pid}/io")
+
+    def bytes_read(field: str) -> int:
+        before = int(counts.read_text().split()[1])
+        assert shop.ask("erase", BOUNDARY, f"customer={customer}", f"--fields={field}", "--yes")["events"] > 0
+        return int(counts.read_text().split()[1]) - before
+
+    indexed = bytes_read("email")
+    shop.program.output("index", "drop", BOUNDARY, "by_customer")
+    shop.program.output("cluster", "scrub", "--wait")
+    scanning = bytes_read("payment")
+    print(f"an indexed erasure read {indexed / scanning:.2f} of the bytes of a scanning one")
+    assert indexed < scanning / 2
+
+
+PARTS: dict[str, Callable[[Shop, argparse.Namespace], None]] = {
+    part.__name__: part for part in (scrub, bases, snapshots, compression, erasure)
+}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("tidemark", type=Path)
+    parser.add_argument("previous", type=Path, help="a build below feature level 29")
+    parser.add_argument("--only", nargs="+", choices=PARTS, default=list(PARTS))
+    parser.add_argument("--orders", type=int, default=300_000)
+    parser.add_argument("--flights", type=Path, help="the flights of 2013 as events, instead of orders, for the compression")
+    parser.add_argument("--fault", action="append", default=[], help="a seeded fault that the part `scrub` must catch")
+    parser.add_argument("--kills", type=float, nargs="*", default=[0, 0.2, 0.5, 1, 2], help="seconds after a scrub's start")
+    parser.add_argument("--disk-min", type=int, default=0, metavar="MIB", help="for few orders, which 30 %% would not leave a segment")
+    options = parser.parse_args()
+    for name in options.only:
+        print(f"{name}: ", end="", flush=True)
+        flags = [*SIZES, *SHORT_LOG, *SCALED]
+        with tempfile.TemporaryDirectory() as directory, Shop(options.tidemark, Path(directory), 1, flags) as shop:
+            try:
+                PARTS[name](shop, options)
+            except BaseException:
+                print(*(path.read_text()[-3000:] for path in sorted(shop.directory.glob("n*.log"))), file=sys.stderr)
+                raise
+
+
+if __name__ == "__main__":
+    main()
