@@ -154,6 +154,9 @@ def bases(shop: Shop, options: argparse.Namespace) -> None:
     assert shop.ask("archive", "verify", "--replay", "--scratch=.", *ARCHIVE)["replayed"] == 1
     print(f"after 1 % of growth, a base from the other engine uploaded {share:.1%} of {first / MIB:.0f} MiB")
     assert share < 0.05
+    shared = set(shop.archive.glob("0/parts/*/*"))
+    shop.program.output("cluster", "scrub", "--archive", "--yes", "--wait")
+    assert shared and not any(path.exists() for path in shared), "the only base that is left has parts that nobody has read"
 
 
 def snapshots(shop: Shop, options: argparse.Namespace) -> None:

@@ -33,13 +33,23 @@ const UPLOADS_MIN: u64 = 16;
 /// By their first keys.
 type Parts = BTreeMap<Bytes, ArchivePart>;
 
+/// The parts that a new base may reuse.
+pub(super) struct Reusable {
+    /// The best one first.
+    lists: Vec<String>,
+    /// Parts of earlier records are written again.
+    first_record: u64,
+}
+
 impl Tip {
-    /// The lists whose parts a new base may reuse, the best one first.
-    pub(super) fn reusable_lists(&self) -> Vec<String> {
+    /// A base that `retires_all` others becomes the only copy, so it must not inherit their damage.
+    pub(super) fn reusable(&self, retires_all: bool) -> Reusable {
         let unfinished =
             self.manifest.unfinished.iter().filter(|base| base.timeline == self.record().timeline);
         let newest = self.base().filter(|base| parts::is_shared(base));
-        unfinished.map(parts::unfinished_name).chain(newest.map(parts::list_name)).collect()
+        let lists = unfinished.map(parts::unfinished_name).chain(newest.map(parts::list_name)).collect();
+        let retired = self.manifest.bases.last().filter(|_| retires_all);
+        Reusable { lists, first_record: retired.map_or(0, |base| base.record + 1) }
     }
 }
 
@@ -49,12 +59,12 @@ impl Archive {
         &self,
         raft: &Handle,
         (base, mut encoder): (&ArchiveBase, Encoder),
-        lists: Vec<String>,
+        reusable: Reusable,
         note: impl Fn(UnfinishedBase) -> F,
     ) -> Result<u64> {
         let operation = raft.operations().begin("writes a base to the archive", encoder.events_total());
         let head = encoder.next_bytes()?.unwrap_or_default();
-        let (mut previous, mut done) = (self.reusable_parts(base, lists).await?, Vec::new());
+        let (mut previous, mut done) = (self.reusable_parts(base, reusable).await?, Vec::new());
         let ArchiveBase { timeline, record, random, clock_ms, .. } = *base;
         let mut unfinished = UnfinishedBase { timeline, record, random, list: 0 };
         let (mut pace, mut uploads, mut listed) = (raft.copy_pace(), 0, (0, Instant::now()));
@@ -99,8 +109,8 @@ impl Archive {
         Ok(uploads)
     }
 
-    async fn reusable_parts(&self, base: &ArchiveBase, lists: Vec<String>) -> Result<Parts> {
-        for name in lists {
+    async fn reusable_parts(&self, base: &ArchiveBase, reusable: Reusable) -> Result<Parts> {
+        for name in reusable.lists {
             let list = match self.read_list(name).await {
                 Err(Error::Object { .. }) => continue,
                 read => read?,
@@ -109,6 +119,7 @@ impl Archive {
             let key_id = self.keys.keys().await?.current_id();
             let is_reusable = |part: &ArchivePart| {
                 part.key_id == key_id
+                    && part.record >= reusable.first_record
                     && part.clock_ms.abs_diff(base.clock_ms) < AGE_MS_MAX
                     && present.contains(&parts::name(part))
             };

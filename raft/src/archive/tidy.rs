@@ -19,7 +19,7 @@ struct Needed {
     objects: BTreeMap<String, Option<u64>>,
     /// A list that cannot be read may name any part up to its record. A later writer may also have retired it and kept its parts.
     unknown_until: Option<u64>,
-    /// Why the list of a complete base cannot be read, and whether that base is the newest.
+    /// Why a list cannot be read, and whether it is that of the newest complete base.
     unreadable: Option<(Error, bool)>,
 }
 
@@ -75,7 +75,10 @@ impl Archive {
             let name = parts::unfinished_name(unfinished);
             match self.read_list(name.clone()).await {
                 Ok(list) => needed.objects.extend(list.parts.iter().map(|part| (parts::name(part), None))),
-                Err(Error::Object { .. }) => needed.unknown_until = Some(unfinished.record),
+                Err(error @ Error::Object { .. }) => {
+                    (needed.unknown_until, needed.unreadable) =
+                        (Some(unfinished.record), Some((error, false)));
+                }
                 Err(error) => return Err(error),
             }
             needed.objects.insert(name, None);

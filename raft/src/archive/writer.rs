@@ -11,6 +11,7 @@ use super::{
     Archive, Damage, Error, GROUP, Result, Tip,
     parts::is_shared,
     record::{self, OBJECT_BYTES},
+    sharing::Reusable,
     tip::{EXPIRED_ERASURES_MAX, expire},
 };
 use crate::{
@@ -52,7 +53,7 @@ pub enum Shipped {
 pub struct NewBase {
     base: ArchiveBase,
     encoder: Encoder,
-    reusable_lists: Vec<String>,
+    reusable: Reusable,
     /// The latest scrub of the archive that this base satisfies.
     pub scrub: u64,
 }
@@ -71,7 +72,7 @@ impl NewBase {
         note: impl Fn(UnfinishedBase) -> F,
     ) -> Result<u64> {
         if is_shared(&self.base) {
-            archive.write_shared(raft, (&self.base, self.encoder), self.reusable_lists, note).await
+            archive.write_shared(raft, (&self.base, self.encoder), self.reusable, note).await
         } else {
             archive.write_base(raft, &self.base, self.encoder).await
         }
@@ -219,7 +220,7 @@ impl Writer {
         };
         self.unfinished = Some(base.clone());
         self.catalog_changes.mark_changed();
-        Ok(Some(NewBase { base, encoder, reusable_lists: self.tip.reusable_lists(), scrub }))
+        Ok(Some(NewBase { base, encoder, reusable: self.tip.reusable(scrub > scrubbed), scrub }))
     }
 
     /// Lets a successor reuse the parts that the base has so far.

@@ -270,9 +270,12 @@ impl Duty<'_> {
         known.has_listed = true;
         self.news.notify_one();
         let Ok(missing) = tidied.map_err(|error| known.problem = Some(error)) else { return };
-        known.report.scrubbed = tip.manifest().scrubbed;
-        known.report.deleted_to_ms = tip.oldest_ms().unwrap_or(0);
         known.wants_base = matches!(missing, Some((_, true)));
+        // Without the newest base's list, retired parts were kept.
+        if !known.wants_base {
+            known.report.scrubbed = tip.manifest().scrubbed;
+            known.report.deleted_to_ms = tip.oldest_ms().unwrap_or(0);
+        }
         known.problem = missing.map(|(error, _)| error);
     }
 }

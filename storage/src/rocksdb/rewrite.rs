@@ -3,12 +3,17 @@
 //! A compaction into the last level keeps one version of each row that all views see, and sets its sequence number to zero. So a file
 //! is clean if all its numbers are zero, or newer than the start of the rewrite. A file with both is clean if it was written after
 //! the last old row had reached the last level.
+//!
+//! **Invariant**: the rewrite holds a view of its start until then. Otherwise a compaction could drop a row of that time for a newer one,
+//! and no file would show that an older version remains below.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile};
 
-use super::{database::Shared, families::Family, levels, maintenance, pace::AMPLE_BYTES};
+use super::{
+    database::Shared, families::Family, levels, maintenance, pace::AMPLE_BYTES, snapshot::RocksDbSnapshot,
+};
 use crate::{
     error::Result,
     files::{Rewrite, RewriteStep},
@@ -23,6 +28,7 @@ pub(super) struct RocksDbRewrite {
     shared: Arc<Shared>,
     /// The sequence number at the start.
     start: u64,
+    view: Option<RocksDbSnapshot>,
     /// The number of a file that was flushed after the older views had ended.
     flushed: Option<u64>,
     /// The number of the newest file when the upper levels were found clean.
@@ -41,13 +47,19 @@ struct TableFile {
 
 impl RocksDbRewrite {
     pub(super) fn begin(shared: Arc<Shared>) -> Self {
-        let start = shared.db().latest_sequence_number();
-        Self { shared, start, flushed: None, settled: None, attempts: Default::default() }
+        let view = RocksDbSnapshot::new(Arc::clone(&shared));
+        Self {
+            shared,
+            start: view.sequence(),
+            view: Some(view),
+            flushed: None,
+            settled: None,
+            attempts: Default::default(),
+        }
     }
 
     fn has_older_view(&self) -> bool {
         self.shared.property("rocksdb.oldest-snapshot-sequence").is_none_or(|oldest| oldest < self.start)
-            && self.shared.property("rocksdb.num-snapshots") != Some(0)
     }
 
     /// Nothing if RocksDB describes its files in an unknown way.
@@ -120,12 +132,11 @@ impl Rewrite for RocksDbRewrite {
             return Ok(RewriteStep::WaitsForEngine);
         }
         files.retain(|file| self.is_doubtful(file));
-        let Some(next) = files.iter().min_by_key(|file| (file.file.level, file.number)) else {
-            return Ok(RewriteStep::Done);
-        };
-        if next.file.level == LAST_LEVEL {
-            self.settled.get_or_insert(newest);
+        let next = files.iter().min_by_key(|file| (file.file.level, file.number));
+        if next.is_none_or(|next| next.file.level == LAST_LEVEL) && self.view.take().is_some() {
+            self.settled = Some(newest);
         }
+        let Some(next) = next else { return Ok(RewriteStep::Done) };
         let (bytes, all) =
             (next.file.size as u64, files.iter().map(|file| file.file.size as u64).sum::<u64>());
         Ok(self.compact(next)?.unwrap_or(RewriteStep::Rewrote { bytes, left_bytes: all - bytes }))

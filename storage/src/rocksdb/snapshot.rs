@@ -79,6 +79,10 @@ impl RocksDbSnapshot {
         }))
     }
 
+    pub(super) fn sequence(&self) -> u64 {
+        self.0.with_dependent(|_, view| view.snapshot.sequence_number())
+    }
+
     fn shared(&self) -> &Shared {
         self.0.borrow_owner()
     }

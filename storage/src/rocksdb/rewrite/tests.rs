@@ -107,6 +107,28 @@ fn old_rows_leave_the_files_although_a_view_took_them_to_the_last_level_and_othe
 }
 
 #[test]
+fn an_old_row_leaves_although_its_replacement_is_replaced_after_the_start() {
+    let (root, engine) = (tempfile::tempdir().unwrap(), engine(u64::MAX));
+    let [dir, next] = ["db-1", "db-2"].map(|name| root.path().join(name));
+    let db = engine.create(&dir).unwrap();
+    let files = db.files().unwrap();
+    commit(&*db, |batch| (0..ROWS).for_each(|number| batch.put(event(number), secret(number))));
+    finish(files.rewrite());
+
+    let replace = |value: &'static str| {
+        let mut batch = Batch::new();
+        batch.put(event(7), value);
+        db.commit(batch, Durability::Buffered).unwrap();
+    };
+    replace("erased");
+    let rewrite = files.rewrite();
+    replace("erased again");
+    finish(rewrite);
+    files.checkpoint(&next).unwrap();
+    assert_eq!(files_with(&next, &secret(7)[..40]), [""; 0]);
+}
+
+#[test]
 fn destroying_a_database_removes_the_links_of_its_unfinished_checkpoint() {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir(root.path().join("db-2.tmp")).unwrap();
