@@ -26,6 +26,8 @@ from local_nodes import Program, wait_until
 from shop import ARCHIVE, BOUNDARY, Shop, settle
 
 MIB = 1 << 20
+RESERVE = 32 * MIB
+"""Compactions leave this much of any disk free, and no setting scales it."""
 SIZES = ["--engine=rocksdb", "--storage-memtable-bytes=1MiB", "--storage-flush-interval-ms=1000"]
 SHORT_LOG = ["--raft-segment-bytes=4MiB", "--raft-snapshot-log-bytes=4MiB", "--raft-keep-log-bytes=1MiB"]
 SHORT_LOG += ["--limits-max-event-bytes=128KiB", "--limits-max-save-bytes=256KiB", "--sequencer-entry-bytes=256KiB"]
@@ -85,10 +87,11 @@ def scrub(shop: Shop, options: argparse.Namespace) -> None:
         assert any(name.endswith(".sst") for name in files_with(shop, sst_dump, secret))
         shop.start(1)
         shop.wait_until_serving()
-        subprocess.run(["mount", "-o", f"remount,size={max(size(disk) * 10 // 7, options.disk_min * MIB)}", disk], check=True)
+        subprocess.run(["mount", "-o", f"remount,size={size(disk) * 10 // 7 + RESERVE}", disk], check=True)
 
         with shop.load("--rate=100", "--timeout=60") as report:
             backup = shop.program.start("backup", "--to=held.backup")
+            stack.callback(backup.kill)
             wait_until("the backup begins", lambda: any(path.stat().st_size for path in shop.directory.glob("*held.backup*")), pause=0.002)
             backup.send_signal(signal.SIGSTOP)
             shop.program.output("erase", BOUNDARY, "customer=first", "--fields=alias", "--yes")
@@ -265,7 +268,6 @@ def main() -> None:
     parser.add_argument("--flights", type=Path, help="the flights of 2013 as events, instead of orders, for the compression")
     parser.add_argument("--fault", action="append", default=[], help="a seeded fault that the part `scrub` must catch")
     parser.add_argument("--kills", type=float, nargs="*", default=[0, 0.2, 0.5, 1, 2], help="seconds after a scrub's start")
-    parser.add_argument("--disk-min", type=int, default=0, metavar="MIB", help="for few orders, which 30 %% would not leave a segment")
     options = parser.parse_args()
     for name in options.only:
         print(f"{name}: ", end="", flush=True)

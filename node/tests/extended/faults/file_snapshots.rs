@@ -23,15 +23,17 @@ const SETTINGS: [(&str, &str); 6] = [
 /// One node whose log no longer has its first entries.
 async fn start(directory: &TempDir) -> (Cluster, Client) {
     let mut cluster = processes_with(directory.path(), "rocksdb", 1, &SETTINGS);
-    cluster.start_all(PATIENCE).await.unwrap();
+    cluster.start_all(PATIENCE).await.expect("the node starts");
     let first = client(cluster.client_addresses(), Discovery::GivenOnly, PATIENCE).await;
     create(&first).await;
-    first.save(order(0)).await.unwrap();
+    first.save(order(0)).await.expect("an append");
     for number in 0..60 {
-        first.save(bulky("orders", number)).await.unwrap();
+        first.save(bulky("orders", number)).await.expect("an append");
     }
-    until("the log is cut", async || first.cluster_info().await.unwrap().members[0].first_log_index > 1)
-        .await;
+    until("the log is cut", async || {
+        first.cluster_info().await.expect("the status").members[0].first_log_index > 1
+    })
+    .await;
     (cluster, first)
 }
 
@@ -47,7 +49,13 @@ fn kept_tables(cluster: &Cluster, id: u64) -> Vec<PathBuf> {
 
 async fn votes(first: &Client, id: u64) {
     until("the new node votes", async || {
-        first.cluster_info().await.unwrap().members.iter().any(|member| member.node_id == id && member.voter)
+        first
+            .cluster_info()
+            .await
+            .expect("the status")
+            .members
+            .iter()
+            .any(|member| member.node_id == id && member.voter)
     })
     .await;
 }
