@@ -9,9 +9,12 @@ theme:
   # It would come from another host.
   highlightjs: false
 
+extra_css: [site.css]
+
 markdown_extensions:
   - pymdownx.highlight: { noclasses: true }
   - pymdownx.superfences
+  - pymdownx.tabbed: { alternate_style: true }
   - toc:
       permalink: true
       # The anchors of GitHub.
@@ -26,6 +29,7 @@ validation:
 not_in_nav: |
   /adr/0*
   /repository/
+  /operations/upgrading-development-builds.md
 
 nav:
   - Manual: README.md
@@ -41,6 +45,7 @@ nav:
   - Guides:
       - guides/conditional-appends.md
       - guides/event-sourcing.md
+      - guides/projections.md
       - guides/event-types.md
       - guides/schemas.md
       - guides/subscriptions.md
@@ -64,7 +69,6 @@ nav:
       - operations/console.md
       - operations/members.md
       - operations/upgrades.md
-      - operations/upgrading-development-builds.md
       - operations/backups.md
       - operations/archive.md
       - operations/disaster-recovery.md

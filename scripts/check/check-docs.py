@@ -12,6 +12,7 @@ Each page gets its own directory, shell and ports, and a node unless it starts i
               with title="FILE": a file that the reader saves; in a tutorial, that of the client's examples/courses
   text        the output of the block before it
 
+A block after the line `In [LANGUAGE](FILE):` is not run. Each of its paragraphs must stand in that file, which has tests of its own.
 In output, `…` matches any part of a line, or any lines if it stands alone. A position matches any position.
 Set NATS_SERVERS to the output of scripts/setup/nats-servers.sh.
 """
@@ -176,8 +177,17 @@ def run_session(shell: Shell, text: str) -> None:
             shell.start_server(command)
 
 
+def check_excerpt(excerpt: str, source: Path) -> None:
+    unindented = partial(re.compile(r"^[ \t]+", re.MULTILINE).sub, "")
+    for paragraph in excerpt.split("\n\n"):
+        if unindented(paragraph) not in unindented(source.read_text()):
+            raise Mismatch(f"{source.relative_to(ROOT)} does not have these lines:\n{paragraph}")
+
+
 def run_block(shell: Shell, page: Path, block: Block, shown: str) -> None:
-    if block.file and page.resolve() not in TUTORIALS:
+    if block.source:
+        check_excerpt(block.text, block.source)
+    elif block.file and page.resolve() not in TUTORIALS:
         (shell.directory / block.file).write_text(block.text)
     elif block.file:
         example = FOLDERS[CLIENTS[block.language]] / "examples/courses" / block.file

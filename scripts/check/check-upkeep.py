@@ -146,8 +146,8 @@ def bases(shop: Shop, options: argparse.Namespace) -> None:
     shop.start_archive()
     first = shop.base_bytes()
     shop.grow_to(shop.events() * 101 // 100)
-    for number in "2", "3":
-        shop.program.output("cluster", "promote", number)
+    for number in 2, 3:
+        shop.program.output("cluster", "promote", str(number))
     shop.program.output("cluster", "drain", "1")
     settle()
     shop.take_base()

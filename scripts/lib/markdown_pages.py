@@ -20,6 +20,8 @@ class Block:
     text: str
     file: str
     """Its name if the block is a whole file, from `title="…"` after the language."""
+    source: Path | None
+    """The file that it is an excerpt of, if it follows a line such as `In [Go](main.go):`."""
 
 
 def blocks_of(page: Path) -> list[Block]:
@@ -27,7 +29,10 @@ def blocks_of(page: Path) -> list[Block]:
     blocks = []
     for found in FENCE.finditer(text):
         language, _, title = found[2].partition(" title=")
-        blocks.append(Block(text.count("\n", 0, found.start()) + 1, language, found[3], title.strip('"')))
+        before = text[: found.start()]
+        link = re.search(r"\nIn \[\w+\]\((\S+)\):\n\n\Z", before)
+        source = target_of(page, link[1]) if link else None
+        blocks.append(Block(before.count("\n") + 1, language, found[3], title.strip('"'), source))
     return blocks
 
 

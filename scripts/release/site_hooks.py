@@ -3,6 +3,7 @@
 import os
 import re
 import sys
+import textwrap
 from pathlib import Path
 
 from mkdocs.config.defaults import MkDocsConfig
@@ -16,6 +17,8 @@ from markdown_pages import LINK, beside_manual, files_under, links_of, target_of
 
 DOCS = ROOT / "docs"
 OUTSIDE = "repository/"
+TABS = re.compile(r"<!-- tabs -->\n(.*?)<!-- end -->", re.DOTALL)
+TAB = re.compile(r"^In \[?(\w+)(?:\]\((.*)\))?:$", re.MULTILINE)
 
 
 def place_of(path: Path) -> str:
@@ -32,7 +35,17 @@ def listing(path: Path, heading: str) -> str:
     return f"{heading} {path.relative_to(ROOT)}\n\n{body}"
 
 
+def tabs(found: re.Match[str]) -> str:
+    """GitHub shows the same parts one below the other."""
+    parts = TAB.split(found[1])[1:]
+    return "".join(
+        f'=== "{name}"' + textwrap.indent(body + (f"[The whole file]({file})\n\n" if file else ""), "    ")
+        for name, file, body in zip(parts[::3], parts[1::3], parts[2::3], strict=True)
+    )
+
+
 def on_files(files: Files, config: MkDocsConfig) -> None:
+    files.append(File.generated(config, "site.css", abs_src_path=str(Path(__file__).with_name("site.css"))))
     for path in beside_manual(ROOT):
         text = path.read_text() if path.suffix == ".md" else listing(path, "#")
         files.append(File.generated(config, place_of(path), content=text))
@@ -51,4 +64,4 @@ def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
 
     # In a table, GitHub needs a backslash before a bar in code, and Python-Markdown would show it.
     markdown = re.sub(r"^\|.*", lambda row: row[0].replace("\\|", "|"), markdown, flags=re.MULTILINE)
-    return LINK.sub(moved, markdown)
+    return TABS.sub(tabs, LINK.sub(moved, markdown))
