@@ -29,6 +29,7 @@ use crate::{
     conditional,
     counters::counters,
     fault::Fault,
+    positions,
     query::{Query, Value, fields::STORE_PREFIX},
     read::{self, Budget},
     seeded,
@@ -198,7 +199,7 @@ impl Planner {
         search.groups()?;
 
         let Found { mut report, matches, targets, kept, .. } = search.found;
-        self.is_first = false;
+        let is_first = std::mem::take(&mut self.is_first);
         if let Some(mut kept) = kept {
             report.would_store = kept.search_request(&self.request);
             kept.search_matches(view, boundary, &self.scope, &matches)?;
@@ -211,7 +212,24 @@ impl Planner {
         }
         targets.keys().for_each(|target| report.counts.add(target));
         report.removed = report.removed.into_iter().take(LISTED_MAX).collect();
-        Ok(Plan { steps: self.steps(targets, report.counts.dropped_events > 0), report })
+        let mut steps = self.steps(targets, report.counts.dropped_events > 0);
+        if is_first && steps.is_empty() && self.leaves_failures(view, boundary)? {
+            steps.push(self.step(&self.request.selection, Vec::new()));
+        }
+        Ok(Plan { steps, report })
+    }
+
+    /// Any step empties the failures of subscribers, which may quote a match that has expired.
+    fn leaves_failures(&self, view: &dyn Snapshot, boundary: &Boundary) -> Result<bool, Fault> {
+        let is_finished = super::find(view, &self.request.id)?.is_some_and(|row| row.finished_at.is_some());
+        let readers = positions::first_stored(view, boundary.hash(), usize::MAX)?;
+        let mut failures = readers.into_iter().filter_map(|(_, _, failure)| failure);
+        Ok(!is_finished && failures.any(|failure| !failure.message.is_empty()))
+    }
+
+    fn step(&self, selection: &Selection, targets: Vec<Target>) -> EraseRows {
+        let (erasure, selection) = (self.request.id.clone(), selection.clone());
+        EraseRows { event_id: EventId::ZERO, erasure, selection, targets }
     }
 
     /// Events come last, because a repeat needs their values. After drops they wait for the next plan: an event may fire before
@@ -238,8 +256,7 @@ impl Planner {
             if let Some(step) = steps.last_mut().filter(fits) {
                 step.targets.push(target);
             } else {
-                let (erasure, selection) = (self.request.id.clone(), selection.clone());
-                steps.push(EraseRows { event_id: EventId::ZERO, erasure, selection, targets: vec![target] });
+                steps.push(self.step(selection, vec![target]));
                 step_bytes = bytes;
             }
         }

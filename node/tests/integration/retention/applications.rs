@@ -145,7 +145,8 @@ async fn a_projection_shows_its_lag_and_its_failure_until_it_recovers() {
         position: parse_position(&at[1]),
         failed_at: None,
     };
-    operator.report("0/0", v1::CommitPositionRequest { failure: Some(failure), ..Default::default() }).await;
+    let failed = v1::CommitPositionRequest { failure: Some(failure), ..Default::default() };
+    operator.report("0/0", failed.clone()).await;
     drop(stream);
     operator.report(&at[0], v1::CommitPositionRequest { rewind: true, ..Default::default() }).await;
     let listed = operator.listed().await;
@@ -164,6 +165,11 @@ async fn a_projection_shows_its_lag_and_its_failure_until_it_recovers() {
     operator
         .ok("put orders Paid customer=c-7 name=Ann; tidemark erase orders customer=c-7 --fields name --yes")
         .await;
+    assert_eq!(operator.listed().await["failure"]["message"], "");
+    // An erasure whose matches had all expired once left the message, which quoted one of them.
+    operator.report(&at[0], failed).await;
+    assert_eq!(operator.listed().await["failure"]["message"], "Ann ".repeat(128));
+    operator.ok("erase orders customer=expired --fields name --yes").await;
     assert_eq!(operator.listed().await["failure"]["message"], "");
     operator.report(&at[0], v1::CommitPositionRequest { has_recovered: true, ..Default::default() }).await;
     assert_eq!(operator.listed().await["failure"], Value::Null);
