@@ -28,7 +28,7 @@ RATE = 200
 IDLE_SECONDS = 10
 DECIDE_SECONDS = 12
 
-IDLE, JOIN, SECOND_SCRUB = "nothing", "replacing a node", "a second scrub"
+JOIN, SECOND_SCRUB = "replacing a node", "a second scrub"
 
 
 @dataclass
@@ -39,15 +39,10 @@ class Result:
     bases_mib: list[float] = field(default_factory=list)
     decisions: list[float] = field(default_factory=list)
 
-    def beyond_load(self, name: str, figure: str) -> float:
-        """Without what the appends meanwhile have cost by themselves."""
-        idle, cost = self.costs[IDLE], self.costs[name]
-        return float(getattr(cost, figure) - getattr(idle, figure) * cost.seconds / idle.seconds)
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--events", type=event_count, nargs="+", default=[2 * 10**6, 2 * 10**7])
-    parser.add_argument("--against", type=Path, help="a build without the scaled thresholds, for the first size")
+    parser.add_argument("--against", type=Path, help="instead compares the first size with a build that lacks the scaled thresholds")
 
 
 def restart(shop: Shop) -> None:
@@ -76,10 +71,10 @@ def restore(shop: Shop) -> None:
     del shop.nodes[0]
 
 
-def run(shop: Shop, events: int) -> Result:
+def run(shop: Shop, events: int, usual_rate: int) -> Result:
     result = Result()
 
-    def measured(name: str, operation: Callable[[Shop], object], rate: int = RATE) -> None:
+    def measured(name: str, operation: Callable[[Shop], object], rate: int = usual_rate) -> None:
         wait_until_quiet([node.pid for node in shop.nodes.values()])
         result.costs[name] = cold(shop, partial(operation, shop), rate)
         progress(f"{events:,} events, {name}: {result.costs[name]}")
@@ -97,7 +92,7 @@ def run(shop: Shop, events: int) -> Result:
     shop.wait_until_serving()
     wait_until("the log is cut", lambda: shop.member(1)["first_log_index"] > 1)
 
-    measured(IDLE, lambda _: time.sleep(IDLE_SECONDS))
+    measured("nothing", lambda _: time.sleep(IDLE_SECONDS))
     measured(JOIN, start_second)
     shop.stop(2)
     shop.grow_to(shop.events() + events // 100)
@@ -154,9 +149,9 @@ def print_costs(results: dict[int, Result]) -> None:
 def print_comparison(own: Result, other: Result) -> None:
     figures = {
         "bytes on disk per event": [result.bytes_per_event for result in (own, other)],
-        "CPU seconds until a new member has its indexes": [result.beyond_load(JOIN, "cpu_seconds") for result in (own, other)],
+        "CPU seconds until a new member has its indexes": [result.costs[JOIN].cpu_seconds for result in (own, other)],
         "MiB that a base uploads after 1 % of growth": [result.bases_mib[1] for result in (own, other)],
-        "MiB that a second scrub writes": [result.beyond_load(SECOND_SCRUB, "written_mib") for result in (own, other)],
+        "MiB that a second scrub writes": [result.costs[SECOND_SCRUB].written_mib for result in (own, other)],
         "seconds for an erasure": [result.costs["an erasure"].seconds for result in (own, other)],
         "decisions per second": [median(result.decisions) for result in (own, other)],
     }
@@ -170,17 +165,20 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         flags = [f"--engine={settings.engine}", *FLAGS, *([] if server else SCALED)]
         return stack.enter_context(Shop(settings.tidemark, directory, 1, flags, server))
 
+    if options.against:
+        if options.write:
+            raise SystemExit("no page shows the comparison: leave out --write")
+        with ExitStack() as stack:
+            shops = [shop_of(stack, None), shop_of(stack, options.against.resolve())]
+            # Appends meanwhile would add their own cost to whichever operation takes longer.
+            own, other = (run(shop, options.events[0], 0) for shop in shops)
+            for _ in range(settings.runs):
+                own.decisions.append(decisions(shops[0]))
+                other.decisions.append(decisions(shops[1]))
+        print_comparison(own, other)
+        return
     results = {}
     for events in options.events:
         with ExitStack() as stack:
-            shop = shop_of(stack, None)
-            results[events] = run(shop, events)
-            if options.against and events == options.events[0]:
-                other_shop = shop_of(stack, options.against.resolve())
-                other = run(other_shop, events)
-                for _ in range(settings.runs):
-                    results[events].decisions.append(decisions(shop))
-                    other.decisions.append(decisions(other_shop))
-                progress(f"decisions: {results[events].decisions} and {other.decisions}")
-                print_comparison(results[events], other)
+            results[events] = run(shop_of(stack, None), events, RATE)
     print_costs(results)

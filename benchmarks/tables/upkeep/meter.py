@@ -47,9 +47,9 @@ def linked_mib(directory: Path) -> float:
 
 
 def used(pid: int) -> tuple[float, float]:
-    """Processor seconds, and MiB written to files."""
+    """Processor seconds, and MiB passed to `write`. The count for the disk would have a whole large page for each synced append."""
     counts = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
-    return cpu_seconds([pid]), int(counts["write_bytes"]) / MIB
+    return cpu_seconds([pid]), int(counts["wchar"]) / MIB
 
 
 def watch(shop: Shop, operation: Callable[[], object]) -> Cost:
