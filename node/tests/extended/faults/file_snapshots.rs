@@ -113,9 +113,8 @@ async fn damage_in_the_files_of_the_sender_stops_the_sender_and_reaches_nobody()
     let directory = TempDir::new().unwrap();
     let (mut cluster, _) = start(&directory).await;
     cluster.stop(1, PATIENCE).await.unwrap();
-    cluster.start(1).unwrap();
-    cluster.wait_ready(1, PATIENCE).await.unwrap();
     damage(&cluster.data_dir(1).join("kv"), &text_of(0));
+    cluster.start(1).unwrap();
     let new = cluster.add(Default::default()).unwrap();
     cluster.start(new).unwrap();
     assert_eq!(end_of(&mut cluster, 1).await.0, Some(4));
