@@ -84,7 +84,10 @@ async fn waits_for_its_indexes(cluster: &Cluster, shell: &Shell, node: usize) {
 async fn after_a_snapshot_a_voter_is_not_ready_and_does_not_lead_until_it_has_its_indexes() {
     let mut cluster = Cluster::start(3, |config| {
         scaled(config);
-        config.engine = LAST_ENGINE;
+        // From a leader with RocksDB it would get files, which have the indexes.
+        if config.cluster.node_id == Some(3) {
+            config.engine = LAST_ENGINE;
+        }
     })
     .await;
     cluster.stop_node(2).await;
