@@ -113,14 +113,14 @@ def scrub(shop: Shop, options: argparse.Namespace) -> None:
         assert (left := files_with(shop, sst_dump, secret)) == [], f"erased values remain in {left}"
         assert "copies its database" not in shop.log(1) and report["errors"] == 0, report
 
-        shop.start(1)
-        shop.wait_until_serving()
         is_of_events = partial(subprocess.check_output, text=True, errors="replace")
         old = {
             inode: path.open("rb")
             for inode, path in shop.tables(1).items()
             if "column family name: events" in is_of_events([sst_dump, f"--file={path}", "--show_properties"])
         }
+        shop.start(1)
+        shop.wait_until_serving()
         assert shop.ask("erase", BOUNDARY, "customer=second", "--fields=alias", "--yes")["events"] == 10
         shop.program.output("cluster", "scrub", "--wait")
         rewritten = len(old.keys() - shop.tables(1).keys())
