@@ -114,7 +114,7 @@ pub fn digest_with(source: &(impl Read + ?Sized), mut on_event: impl FnMut()) ->
     for range in [before, after] {
         source.scan(&range, Direction::Ascending, &mut |key, value| {
             digest.add(key, value);
-            if key.first() == Some(&tables::EVENTS) {
+            if tables::is_event_key(key) {
                 on_event();
             }
             ControlFlow::Continue(())

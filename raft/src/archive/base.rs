@@ -117,7 +117,7 @@ impl BaseRows<'_> {
             (*self.reader.input_mut(), self.name) = (next.reader(), name);
         }
         let rows = self.reader.next_rows().map_err(|error| Damage::Base(error).of(&self.name))?;
-        let events = rows.iter().flatten().filter(|(key, _)| key.first() == Some(&tables::EVENTS));
+        let events = rows.iter().flatten().filter(|(key, _)| tables::is_event_key(key));
         self.operation.add(events.count() as u64);
         Ok(rows)
     }

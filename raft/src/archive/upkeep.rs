@@ -72,8 +72,7 @@ impl Replay {
             match rewrite.step()? {
                 RewriteStep::Done => return Ok(Some(databases.checkpoint_fresh(&*files)?)),
                 RewriteStep::Rewrote { bytes, left_bytes } => {
-                    operation.expect(bytes + left_bytes);
-                    operation.add(bytes);
+                    operation.advance(bytes, left_bytes);
                 }
                 RewriteStep::WaitsForViews | RewriteStep::WaitsForEngine => std::thread::sleep(POLL_INTERVAL),
                 _ => return Ok(None),

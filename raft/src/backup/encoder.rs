@@ -30,6 +30,24 @@ enum Next {
     Nothing,
 }
 
+/// Adds the counts and the feature level by which a restore prepares its database.
+fn with_contents(
+    header: Header,
+    view: &dyn Snapshot,
+    boundary: Option<BoundaryHash>,
+) -> Result<Header, Fault> {
+    let counted = match boundary {
+        Some(hash) => counters::counters(view, hash)?,
+        None => counters::total(view)?,
+    };
+    Ok(Header {
+        events: counted.events,
+        event_bytes: counted.bytes,
+        feature_level: read::feature_level(view)?,
+        ..header
+    })
+}
+
 impl Encoder {
     /// Begins a backup of `view`, which a member took at `taken_at_ms` of its wall clock; of everything in it, or of one
     /// boundary. Blocks on disk.
@@ -43,11 +61,6 @@ impl Encoder {
     ) -> Result<Self, Fault> {
         let Point { applied, last_event_id, clock_ms } = Point::read(&*view)?;
         let hash = boundary.map(BoundaryHash::of);
-        let counted = match hash {
-            Some(hash) => counters::counters(&*view, hash)?,
-            None => counters::total(&*view)?,
-        };
-        let events_total = counted.events;
         let header = Header {
             cluster_id: Bytes::copy_from_slice(&member.cluster_id),
             group_id,
@@ -57,18 +70,16 @@ impl Encoder {
             applied,
             last_event_id,
             clock_ms,
-            events: events_total,
             boundary: boundary.unwrap_or_default().to_owned(),
-            credentials: false,
-            feature_level: read::feature_level(&*view)?,
-            event_bytes: counted.bytes,
+            ..Header::default()
         };
+        let header = with_contents(header, &*view, hash)?;
         let rows = match hash {
             Some(hash) => Rows::of_boundary(view, hash),
             None if tidemark_state_machine::seeded!(BackupHasCredentials) => Rows::new(view),
             None => Rows::new(view).without_credentials(),
         };
-        Ok(Self { rows, block_bytes, events_total, next: Next::Header(Box::new(header)) })
+        Ok(Self { rows, block_bytes, events_total: header.events, next: Next::Header(Box::new(header)) })
     }
 
     /// Writes a backup anew whose rows were loaded into `view` and changed there. Blocks on disk.
@@ -77,11 +88,13 @@ impl Encoder {
     ///
     /// When the database cannot be read.
     pub fn again(view: Arc<dyn Snapshot>, header: Header, block_bytes: usize) -> Result<Self, Fault> {
-        let counters::Counters { events: events_total, bytes: event_bytes, .. } = counters::total(&*view)?;
-        let feature_level = read::feature_level(&*view)?;
-        let next =
-            Next::Header(Box::new(Header { events: events_total, event_bytes, feature_level, ..header }));
-        Ok(Self { rows: Rows::new(view), block_bytes, events_total, next })
+        let header = with_contents(header, &*view, None)?;
+        Ok(Self {
+            rows: Rows::new(view),
+            block_bytes,
+            events_total: header.events,
+            next: Next::Header(Box::new(header)),
+        })
     }
 
     /// Makes a backup of everything include the hashes of passwords and tokens. Call it before any bytes are taken.

@@ -163,7 +163,7 @@ impl Replacement {
             let copied = view.copy(&rest, &mut |key, value| {
                 batch.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
                 copied_bytes += key.len() + value.len();
-                copied_events += u64::from(key.first() == Some(&tables::EVENTS));
+                copied_events += u64::from(tables::is_event_key(key));
                 if copied_bytes < bytes {
                     return ControlFlow::Continue(());
                 }

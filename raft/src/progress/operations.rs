@@ -113,9 +113,9 @@ impl Operation {
         self.change(|state| (state.done, state.skipped) = (state.done + units, state.skipped + units));
     }
 
-    /// Corrects the total.
-    pub(crate) fn expect(&self, left: u64) {
-        self.change(|state| state.total = state.done + left);
+    /// Adds units, and corrects the total by those that are `left` afterwards.
+    pub(crate) fn advance(&self, units: u64, left: u64) {
+        self.change(|state| (state.done, state.total) = (state.done + units, state.done + units + left));
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {

@@ -62,8 +62,7 @@ impl Handle {
                 RewriteStep::Rewrote { bytes, left_bytes } => {
                     report(REWRITES);
                     let operation = operation.get_or_insert_with(|| self.operations().begin(REWRITES, 0));
-                    operation.expect(bytes + left_bytes);
-                    operation.add(bytes);
+                    operation.advance(bytes, left_bytes);
                     pace.sent(bytes.try_into().unwrap_or(usize::MAX));
                     pace.wait().await;
                     continue;

@@ -292,9 +292,7 @@ impl Loading {
                     if tables::is_local(&key) {
                         return Err(refused("a row that every replica derives for itself"));
                     }
-                    if let Some(operation) =
-                        self.operation.as_mut().filter(|_| key.first() == Some(&tables::EVENTS))
-                    {
+                    if let Some(operation) = self.operation.as_mut().filter(|_| tables::is_event_key(&key)) {
                         operation.count();
                     }
                     self.digest.add(&key, &value);

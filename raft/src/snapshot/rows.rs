@@ -82,7 +82,7 @@ impl Rows {
                 }
                 block.push(key, value);
                 self.digest.add(key, value);
-                self.events += u64::from(key.first() == Some(&tables::EVENTS));
+                self.events += u64::from(tables::is_event_key(key));
                 ControlFlow::Continue(())
             })?;
             if next.is_some() {

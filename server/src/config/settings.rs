@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
+use tidemark_storage::engines::FileOptions;
 use toml::Value;
 
 use super::{
@@ -295,10 +296,10 @@ settings! {
         /// How often the applied state is made durable; bounds what is replayed after a crash.
         flush_interval_ms: u64 as Millis = 10_000;
         /// The size of RocksDB's table files, from 64 KiB to 1 GiB. A scrub rewrites whole files, and an interrupted snapshot resumes with the next one.
-        table_file_bytes: u64 as Size = 64 << 20;
+        table_file_bytes: u64 as Size = FileOptions::default().file_bytes;
         /// Once RocksDB's files exceed this size, old data is compressed with zstd. That saves about 40 % of the disk, and doubles the
         /// time of a read that misses the caches.
-        compress_above_bytes: u64 as Size = 8 << 30;
+        compress_above_bytes: u64 as Size = FileOptions::default().compress_above_bytes;
         /// How long after an erasure the leader requests a scrub. All erasures until then share it.
         scrub_after: Duration as Span = Duration::from_secs(24 * 3_600);
     }

@@ -44,10 +44,10 @@ impl ImportRows {
             _ => false,
         };
         let has_event = |is_meant: fn(&[u8]) -> bool| {
-            self.rows.iter().any(|(key, value)| key.first() == Some(&tables::EVENTS) && is_meant(value))
+            self.rows.iter().any(|(key, value)| tables::is_event_key(key) && is_meant(value))
         };
         let has_id_zero = |(key, _): &(Bytes, Bytes)| {
-            key.first() == Some(&tables::EVENTS)
+            tables::is_event_key(key)
                 && tables::parse_event_key(key).is_ok_and(|key| key.event_id == EventId::ZERO)
         };
         let has_failure = |(key, value): &(Bytes, Bytes)| {

@@ -43,7 +43,7 @@ impl Family {
 
     /// The family of the row `key`.
     pub(super) fn of(key: &[u8]) -> Self {
-        if key.first() == Some(&tables::EVENTS) { Self::Events } else { Self::Others }
+        if tables::is_event_key(key) { Self::Events } else { Self::Others }
     }
 
     pub(super) fn name(self) -> &'static str {

@@ -24,6 +24,12 @@ pub fn put_event_key(key: &EventKey, out: &mut BytesMut) {
     out.put_slice(&key.encode());
 }
 
+/// Whether a physical key lies in the table of events.
+#[inline]
+pub fn is_event_key(physical: &[u8]) -> bool {
+    physical.first() == Some(&EVENTS)
+}
+
 /// Reads the physical key of an event.
 pub fn parse_event_key(physical: &[u8]) -> Result<EventKey> {
     match physical.split_first() {

@@ -205,7 +205,7 @@ fn check_some(db: &dyn Db, range: &KeyRange) -> Result<(Option<KeyRange>, u64), 
     let (mut rest, mut events, mut bytes) = (None, 0, 0);
     db.snapshot()?.copy(range, &mut |key, value| {
         bytes += key.len() + value.len();
-        events += u64::from(key.first() == Some(&tables::EVENTS));
+        events += u64::from(tables::is_event_key(key));
         if bytes < CHECKED_BYTES {
             return ControlFlow::Continue(());
         }
