@@ -221,10 +221,10 @@ impl Planner {
 
     /// Any step empties the failures of subscribers, which may quote a match that has expired.
     fn leaves_failures(&self, view: &dyn Snapshot, boundary: &Boundary) -> Result<bool, Fault> {
-        let is_finished = super::find(view, &self.request.id)?.is_some_and(|row| row.finished_at.is_some());
+        let is_in_effect = super::is_in_effect(view, &self.request.id)?;
         let readers = positions::first_stored(view, boundary.hash(), usize::MAX)?;
         let mut failures = readers.into_iter().filter_map(|(_, _, failure)| failure);
-        Ok(!is_finished && failures.any(|failure| !failure.message.is_empty()))
+        Ok(!is_in_effect && failures.any(|failure| !failure.message.is_empty()))
     }
 
     fn step(&self, selection: &Selection, targets: Vec<Target>) -> EraseRows {

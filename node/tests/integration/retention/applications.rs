@@ -169,7 +169,13 @@ async fn a_projection_shows_its_lag_and_its_failure_until_it_recovers() {
     // An erasure whose matches had all expired once left the message, which quoted one of them.
     operator.report(&at[0], failed).await;
     assert_eq!(operator.listed().await["failure"]["message"], "Ann ".repeat(128));
-    operator.ok("erase orders customer=expired --fields name --yes").await;
+    operator
+        .ok("backup --to old; tidemark erase orders customer=expired --fields name --record erased --yes")
+        .await;
+    assert_eq!(operator.listed().await["failure"]["message"], "");
+    operator.ok("boundary delete orders --confirm orders; tidemark restore old --boundary orders").await;
+    assert_eq!(operator.listed().await["failure"]["message"], "Ann ".repeat(128));
+    operator.ok("erase --replay erased --yes").await;
     assert_eq!(operator.listed().await["failure"]["message"], "");
     operator.report(&at[0], v1::CommitPositionRequest { has_recovered: true, ..Default::default() }).await;
     assert_eq!(operator.listed().await["failure"], Value::Null);
