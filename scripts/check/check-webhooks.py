@@ -11,6 +11,7 @@ import base64
 import json
 import multiprocessing
 import os
+import signal
 import socket
 import ssl
 import subprocess
@@ -257,6 +258,26 @@ def expiry(hook: Hook) -> None:
     assert [sent["id"] for sent in hook.requests()] == 2 * [hook.stored()[0]["id"]]
 
 
+def pause_without_cluster(tidemark: Path, directory: Path) -> str:
+    """The sender once posted an event that was erased during the pause, because no node could say so."""
+    directory.mkdir()
+    with Nodes(tidemark, directory, 1) as nodes:
+        nodes.start_missing()
+        with closing(Hook(nodes, "pause_without_cluster")) as hook:
+            hook.plan({"status": 429, "headers": {"Retry-After": "10"}})
+            hook.append({"data": {"customer": "c-7", "email": "ann@example.org"}})
+            command = hook.start("--timeout=2")
+            wait_until("the second event is held", lambda: json.loads(hook.group("show"))["delivered"] >= 2)
+            # However slow the machine is, the sender goes on only after the kill.
+            command.send_signal(signal.SIGSTOP)
+            hook.tidemark.output("erase", hook.name, "customer=c-7", "--fields=email", "--yes")
+            nodes.kill()
+            command.send_signal(signal.SIGCONT)
+            time.sleep(15)
+            assert len(hook.requests()) == 1, hook.requests()
+    return hook.name
+
+
 def changing_files(hook: Hook) -> None:
     hook.write("secret", new_secret())
     hook.group("change", "--max-attempts=1000")
@@ -396,7 +417,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="tidemark-webhooks-") as scratch:
         (single := Path(scratch, "single")).mkdir()
         # One node, so that no election repeats a request.
-        with Nodes(options.tidemark, single, 1) as nodes, ThreadPoolExecutor(3) as pool:
+        with Nodes(options.tidemark, single, 1) as nodes, ThreadPoolExecutor(4) as pool:
 
             def run(check: Callable[[Hook], None]) -> str:
                 with closing(Hook(nodes, check.__name__)) as hook:
@@ -404,7 +425,8 @@ def main() -> None:
                 return hook.name
 
             nodes.start_missing()
-            print("passed:", *pool.map(run, checks), flush=True)
+            paused = pool.submit(pause_without_cluster, options.tidemark, Path(scratch, "paused"))
+            print("passed:", *pool.map(run, checks), paused.result(), flush=True)
         with Nodes(options.tidemark, Path(scratch), 3) as nodes:
             nodes.start_missing()
             with closing(Hook(nodes, "kills")) as hook:

@@ -125,9 +125,9 @@ impl Webhook {
         if expires_at.is_some_and(|at| at <= SystemTime::now()) {
             return true;
         }
-        // A node of an earlier release would count an attempt.
+        // A node of an earlier release would count an attempt. A cluster that does not respond may have erased the event.
         (paused > HELD_MAX || expires_at.is_some())
-            && self.client.cluster_info().await.is_ok_and(|info| info.feature_level >= FEATURE_LEVEL_ALIASES)
+            && !self.client.cluster_info().await.is_ok_and(|info| info.feature_level < FEATURE_LEVEL_ALIASES)
     }
 
     /// How long that took, if there was a pause.
