@@ -7,6 +7,7 @@
 use std::io::Read;
 
 use futures::future::try_join_all;
+use itertools::Itertools;
 use tidemark_proto::v1::Tracking;
 
 use super::{
@@ -45,41 +46,61 @@ pub async fn look_up(
     let mut text = Vec::new();
     // The check of the file reports what is wrong with it, with the line.
     let _ = input.source.open_text(encoding_rs::UTF_8)?.take(BYTES_MAX).read_to_end(&mut text);
-    let (mut names, position) = (names(&text, input, options), flags(input));
-    let find = |name| async move {
-        patiently(options.patience, || destination.mark(&options.boundary, name)).await.0
-    };
-    let found =
-        try_join_all(names.iter().map(String::as_str).map(find)).await?.into_iter().flatten().next_back();
-    let earlier = found.map(|mark| match mark.position ^ position {
-        0 => Earlier::SameFlags,
-        difference if difference >> FLAG_BITS > 0 => Earlier::OtherType,
-        _ => Earlier::OtherFlags,
-    });
-    Ok((names.pop().map(|source| Tracking { source, position }), earlier))
+    let position = flags(input);
+    let (mut own_mark, mut earlier) = (None, None);
+    // A name keeps its first value, so an import with other types needs names of its own.
+    for types in [None, Some(position >> FLAG_BITS)] {
+        let mut names = names(&text, input, options, types);
+        let find = |name| async move {
+            patiently(options.patience, || destination.mark(&options.boundary, name)).await.0
+        };
+        let found = try_join_all(names.iter().map(String::as_str).map(find)).await?;
+        own_mark = names.pop().map(|source| Tracking { source, position });
+        let mut has_other_type = false;
+        for mark in found.into_iter().flatten() {
+            match mark.position ^ position {
+                0 => earlier = Some(Earlier::SameFlags),
+                difference if difference >> FLAG_BITS > 0 => has_other_type = true,
+                _ => earlier = Some(Earlier::OtherFlags),
+            }
+        }
+        if !has_other_type {
+            break;
+        }
+        earlier.get_or_insert(Earlier::OtherType);
+    }
+    Ok((own_mark, earlier))
 }
 
 /// One for each line, because the file may have been shorter.
-fn names(text: &[u8], input: &Input, options: &ImportOptions) -> Vec<String> {
+fn names(text: &[u8], input: &Input, options: &ImportOptions, types: Option<u64>) -> Vec<String> {
     // Each list of a file is an input of its own.
     let list = input.mapping.list.as_deref().unwrap_or_default();
-    let mut chain = Chain::start(&options.scope).after([digest_of([&b"text"[..], list.as_bytes()])]);
+    let mut chain = Chain::start(&options.scope)
+        .after([digest_of([&b"text"[..], list.as_bytes()])])
+        .after(types.map(|bits| digest_of([&b"types"[..], &bits.to_be_bytes()])));
     let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
     let mut lines = Vec::from_iter(
         text.split(|byte| matches!(byte, b'\n' | b'\r')).filter_map(without_closing).take(LINES_MAX),
     );
+    let mut names = Vec::new();
     if let [only] = lines[..]
-        && only.len() >= BLOCK_BYTES
         && (only.starts_with(b"[") || !list.is_empty())
     {
-        lines = only.chunks_exact(BLOCK_BYTES).take(LINES_MAX).collect();
+        // The list may have ended within its first block.
+        let ends = only.iter().take(2 * BLOCK_BYTES).positions(|byte| *byte == b'}');
+        let shorter =
+            ends.filter_map(|end| without_closing(&only[..end])).filter(|line| line.len() < BLOCK_BYTES);
+        names.extend(shorter.dedup().map(blake3::hash).map(|line| chain.after([line]).mark_name(line, 0)));
+        if only.len() >= BLOCK_BYTES {
+            lines = only.chunks_exact(BLOCK_BYTES).take(LINES_MAX).collect();
+        }
     }
-    let name = |line| {
-        let line = blake3::hash(line);
+    for line in lines.into_iter().map(blake3::hash) {
         chain = chain.after([line]);
-        chain.mark_name(line, 0)
-    };
-    lines.into_iter().map(name).collect()
+        names.push(chain.mark_name(line, 0));
+    }
+    names
 }
 
 /// Without what changes at the end of a list that grows; nothing if that is all.
@@ -155,7 +176,11 @@ mod tests {
                             --number=n,m --iso-date=e --utc=u --text=t --decimal=comma --percent=points --dates=dmy --epoch=s \
                             --zone=Europe/Berlin";
         let args = args(&Vec::from_iter(flags_of_all.split(' '))).unwrap();
-        let names = |text: &[u8]| names(text, &args.input(), &args.options(0));
+        assert_eq!(
+            names(b"a", &args.input(), &args.options(0), Some(1)),
+            ["append:3387aa476b3c5a4f9a8dd9fccc949410.0"]
+        );
+        let names = |text: &[u8]| names(text, &args.input(), &args.options(0), None);
         assert_eq!(
             (names(b"a\r\n\r\n1").pop().unwrap().as_str(), flags(&args.input())),
             ("append:8c2acf39de64c3be4816d13b55ec2b5f.0", 3_105_223_676_270_992)
@@ -165,6 +190,8 @@ mod tests {
             ("a\r\n\r\n1".to_owned(), "\u{feff}a\n1\n2\n".to_owned()),
             ("[\n {\n  \"n\": 1\n }\n]".to_owned(), "[\n {\n  \"n\": 1\n },\n {}\n]".to_owned()),
             (format!("[{}{{}}]", row.repeat(40)), format!("[{}{{}}]", row.repeat(90))),
+            (r#"[{"n":1}]"#.to_owned(), format!("[{}{{}}]", row.repeat(3))),
+            (r#"[{"n":1}]"#.to_owned(), format!("[{}{{}}]", row.repeat(90))),
         ] {
             assert!(names(grown.as_bytes()).contains(names(file.as_bytes()).last().unwrap()), "{file}");
         }

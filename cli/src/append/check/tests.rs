@@ -125,9 +125,11 @@ async fn other_flags_never_write_a_file_twice() {
 #[tokio::test]
 async fn neither_ids_nor_a_progress_file_nor_a_corrected_type_hide_other_flags() {
     let text = "id,n\na,$1\nb,$2\nc,$3\n";
-    for (earlier, later) in
-        [(&["--type=T"][..], "--type=T --id-column=id"), (&["--type=U", "--type=T"], "--type=T --number=n")]
-    {
+    for (earlier, later) in [
+        (&["--type=T"][..], "--type=T --id-column=id"),
+        (&["--type=U", "--type=T"], "--type=T --number=n"),
+        (&["--type=U", "--type=T --number=n", "--type=V"], "--type=T"),
+    ] {
         let cluster = FakeCluster::default();
         for flags in earlier {
             import(&cluster, text, flags).await.unwrap();

@@ -26,7 +26,7 @@ const SEPARATORS: [u8; 4] = [b'|', b'\t', b';', b','];
 /// The separator must show within this many bytes of the header.
 const SAMPLE_BYTES: usize = 1 << 20;
 
-/// Fewer commas or semicolons in a cell of several lines may look like rows by chance.
+/// Fewer commas or semicolons in a cell of several lines may look like rows by chance, so they only get a warning.
 const PROSE_SEPARATORS_MIN: usize = 6;
 
 const TITLE_ADVICE: &str = "if a title stands above the header, give --header-line LINE";
@@ -168,11 +168,15 @@ pub(super) fn read(
         let cells = row.iter().map(str::from_utf8).collect::<Result<Vec<_>, _>>();
         let cells = cells.map_err(|_| Unreadable { line, reason: LineError::NotUtf8 })?;
         let columns = header.as_ref().map_or(0, |header| header.columns.len());
+        let quoted =
+            if options.quoting.is_none() { separators_of_quoted_rows(&cells, separator, columns) } else { 0 };
         let of_quotes = if std::mem::take(&mut rows.get_mut().has_stray_quote) {
             Some(Doubt::StrayQuote(place.line()))
+        } else if matches!(separator, b',' | b';') && (1..PROSE_SEPARATORS_MIN).contains(&quoted) {
+            suspicions.quoted_rows(line, place.line());
+            None
         } else {
-            (options.quoting.is_none() && has_quoted_rows(&cells, separator, columns))
-                .then(|| Doubt::QuotedRows(place.line()))
+            (quoted > 0).then(|| Doubt::QuotedRows(place.line()))
         };
         let Some(header) = &header else {
             if let Some(doubt) = of_quotes.filter(|_| line > input.imported_lines) {
@@ -199,17 +203,16 @@ pub(super) fn read(
     }
 }
 
-/// Whether a row of several lines would be as many whole rows without its quotes.
-fn has_quoted_rows(cells: &[&str], separator: u8, columns: usize) -> bool {
+/// How many separators are quoted, if a row of several lines would be as many whole rows without its quotes. Otherwise 0.
+fn separators_of_quoted_rows(cells: &[&str], separator: u8, columns: usize) -> usize {
     if columns < 2 || !cells.iter().any(|cell| cell.contains(['\n', '\r'])) {
-        return false;
+        return 0;
     }
-    let (separator, is_prose) = (char::from(separator), matches!(separator, b',' | b';'));
+    let separator = char::from(separator);
     let text = cells.join(separator.encode_utf8(&mut [0; 4]));
-    let mut lines = text.split(['\n', '\r']).filter(|line| !line.is_empty());
-    let quoted = (lines.clone().count().saturating_sub(1)) * (columns - 1);
-    quoted >= if is_prose { PROSE_SEPARATORS_MIN } else { 1 }
-        && lines.all(|line| line.matches(separator).count() == columns - 1)
+    let lines = text.split(['\n', '\r']).filter(|line| !line.is_empty());
+    let are_rows = lines.clone().all(|line| line.matches(separator).count() == columns - 1);
+    if are_rows { lines.count().saturating_sub(1) * (columns - 1) } else { 0 }
 }
 
 fn skip_line(text: &mut impl BufRead) -> io::Result<()> {

@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use tidemark_proto::v1::EventToSave;
 
 use super::{
-    Purpose,
+    Doubt, Purpose,
     amount::{Amount, is_currency_sign},
     cell::{self, is_digits},
     conversions::ValueArgs,
@@ -49,6 +49,7 @@ pub struct Suspicions<'a> {
     /// Rows that begin with a word for a total. If many do, it is data.
     labelled_rows: u64,
     has_gaps: bool,
+    has_quoted_rows: bool,
 }
 
 #[derive(Default)]
@@ -85,6 +86,7 @@ impl<'a> Suspicions<'a> {
             is_totals_row: false,
             labelled_rows: 0,
             has_gaps: false,
+            has_quoted_rows: false,
         }
     }
 
@@ -98,6 +100,12 @@ impl<'a> Suspicions<'a> {
         (self.line, self.is_totals_row) = (line, is_labelled && self.labelled_rows == 1);
         self.has_gaps = cells.iter().any(|cell| cell.trim().is_empty());
         self.is_table = true;
+    }
+
+    pub fn quoted_rows(&mut self, line: u64, last_line: u64) {
+        if self.is_wanted && !std::mem::replace(&mut self.has_quoted_rows, true) {
+            warn(format!("line {line} begins one event, although {}", Doubt::QuotedRows(last_line)));
+        }
     }
 
     /// Inspects the fields of the event's data.

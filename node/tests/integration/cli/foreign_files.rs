@@ -42,6 +42,8 @@ async fn likely_mistakes_get_a_warning_and_clean_tables_none() {
         ("--type=A", r#"[{"n":300},{"n":4},{"n":"n/a"}]"#, Some("2 numbers and 1 other value")),
         ("--csv --type=A", "item,n\na,1\nTotal:,1\n", Some("line 3 looks like a totals row")),
         ("--csv --type=A", "item,n\na,1\nb,2\nc,4\n,7\n", Some("line 5 looks like a totals row")),
+        ("--csv --type=A", "n,item\n1,\"Sale\n2,disk 5\"\n", Some("line 2 begins one event")),
+        ("--csv --type=A --quoting=double", "n,item\n1,\"Sale\n2,disk 5\"\n", None),
         ("--csv --type=A", "n,data\n1,{}\n", Some("--data-column \"data\"")),
         ("--csv --type=A --utc=at", "n\n1\n", Some("--utc names \"at\"")),
         ("--csv --type=A", "n\n$1250.50\n$42.00\n", Some("--number \"n\"")),
