@@ -91,7 +91,8 @@ impl Incoming {
         let added =
             added.ok_or_else(|| refused(format!("a snapshot whose file {} arrived damaged", piece.name)))?;
         if !piece.hash.is_empty() {
-            self.complete.insert(piece.name, piece.hash);
+            // The decoded hash shares the buffer of its whole message, which must not stay in memory for each file.
+            self.complete.insert(piece.name, Bytes::copy_from_slice(&piece.hash));
         }
         Ok(added)
     }

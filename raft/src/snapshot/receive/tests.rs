@@ -156,3 +156,16 @@ async fn a_failure_in_the_database_that_a_snapshot_fills_is_reported() {
     assert!(matches!(refused, Err(PeerError::Failed(_))));
     assert!(databases.fault().borrow().is_some());
 }
+
+/// A member that received 1,500 files needed a gigabyte more memory.
+#[test]
+fn a_received_file_keeps_no_message_in_memory() {
+    let (engine, vfs) = (Arc::new(ModelEngine::new(ModelDisk::new())), Arc::new(SimulatedDisk::new(1).vfs()));
+    let databases = Databases::open(engine, vfs.clone(), Path::new("/kv")).expect("the disk is empty");
+    let (mut incoming, _) = incoming::Incoming::open(vfs, Arc::new(databases), &[]).unwrap();
+    let message = bytes::Bytes::from([&blake3::hash(b"rows").as_bytes()[..], b"rows"].concat());
+    let (name, hash, data) = ("1.sst".to_owned(), message.slice(..32), message.slice(32..));
+    incoming.add(tidemark_proto::peer::FilePiece { name, hash, data, is_kept: false }).unwrap();
+    assert!(message.is_unique());
+    incoming.finish(1).unwrap();
+}
