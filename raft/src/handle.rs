@@ -140,7 +140,7 @@ pub(crate) trait Consensus: Send + Sync + 'static {
     async fn change_members(&self, change: &MemberChange, deadline: Instant) -> Result<(), ChangeError>;
     async fn trigger_snapshot(&self);
     /// Asks for a purge up to an applied entry. Consensus may delay it.
-    async fn purge_log(&self, upto: u64);
+    async fn purge_log(&self, log: &LogHandle, upto: u64);
     async fn wait_for_recovery(&self);
     async fn shutdown(&self);
     fn status(&self) -> Status;

@@ -157,7 +157,7 @@ impl Handle {
                 && upto <= self.applied_index()
                 && self.inner.replica.catch_ups.lagging(upto).is_none()
             {
-                self.inner.consensus.purge_log(upto).await;
+                self.inner.consensus.purge_log(self.log(), upto).await;
             }
             sleep(POLL_INTERVAL).await;
         }

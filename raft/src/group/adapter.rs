@@ -15,6 +15,7 @@ use super::{Raft, members::Members};
 use crate::{
     error::{ChangeError, ProposeError},
     handle::{Consensus, MemberStatus, Proposal, Role, Status},
+    log::LogHandle,
     members::MemberChange,
     types::{Applied, EncodedCommand, NodeId, Types},
 };
@@ -60,8 +61,8 @@ impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
         self.members.change(change, deadline).await
     }
 
-    async fn purge_log(&self, upto: u64) {
-        super::log_cutter::purge(&self.raft, upto).await;
+    async fn purge_log(&self, log: &LogHandle, upto: u64) {
+        super::log_cutter::purge(&self.raft, log, upto).await;
     }
 
     async fn trigger_snapshot(&self) {

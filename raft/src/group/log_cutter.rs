@@ -6,6 +6,7 @@ use openraft::{AsyncRuntime, async_runtime::watch::WatchReceiver};
 
 use super::{Options, Raft, Retention};
 use crate::{
+    log::LogHandle,
     machine::{Replica, flush},
     space::Space,
     types::{LogId, NodeId},
@@ -16,6 +17,9 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The same on a disk that the log could fill.
 const URGENT_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Between the steps of a long purge, which thus removes 320 MiB a second or more.
+const STEP_PAUSE: Duration = Duration::from_millis(100);
 
 /// Cuts the log when it has grown long enough, or the disk is nearly full.
 pub(super) struct LogCutter<RT: AsyncRuntime> {
@@ -64,7 +68,7 @@ impl<RT: AsyncRuntime> LogCutter<RT> {
                 continue;
             }
             tracing::info!(upto, applied = applied.index, "cutting the log");
-            purge(&self.raft, upto).await;
+            purge(&self.raft, &self.replica.log, upto).await;
         }
     }
 
@@ -134,8 +138,12 @@ fn default_keep_bytes(database_bytes: u64) -> u64 {
 }
 
 /// openraft purges only after a snapshot; building one here means flushing. An error means that consensus has ended.
-pub(super) async fn purge<RT: AsyncRuntime>(raft: &Raft<RT>, upto: u64) {
+pub(super) async fn purge<RT: AsyncRuntime>(raft: &Raft<RT>, log: &LogHandle, upto: u64) {
     if raft.trigger().snapshot().await.is_ok() && wait_for_snapshot(raft, upto).await.is_some() {
+        for step in log.purge_steps(upto) {
+            let _ = raft.trigger().purge_log(step).await;
+            tokio::time::sleep(STEP_PAUSE).await;
+        }
         let _ = raft.trigger().purge_log(upto).await;
     }
 }

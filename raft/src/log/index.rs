@@ -82,6 +82,19 @@ impl Index {
         None
     }
 
+    /// The last entries of segments before `upto` that divide the log into pieces of at least `step_bytes`.
+    pub(super) fn steps_before(&self, upto: u64, step_bytes: u64) -> Vec<u64> {
+        let (mut steps, mut bytes) = (Vec::new(), 0);
+        for segment in &self.segments {
+            bytes += segment.entry_bytes();
+            if bytes >= step_bytes {
+                steps.extend(segment.last_entry().filter(|last| *last < upto));
+                bytes = 0;
+            }
+        }
+        steps
+    }
+
     /// The length of the entries after `index`.
     pub(super) fn bytes_after(&self, index: u64) -> u64 {
         let bytes = self.segments.iter().filter_map(|segment| {
@@ -229,6 +242,14 @@ mod tests {
         let index = index_of(&[3, 3, 1, 0]);
         let cuts = [0, 48, 49, 4 * 48, 4 * 48 + 1].map(|keep_bytes| index.last_to_cut(keep_bytes));
         assert_eq!(cuts, [Some(7), Some(6), Some(3), Some(3), None]);
+    }
+
+    /// Removing 4 GiB of segments at once held up appends for 1.7 seconds.
+    #[test]
+    fn a_long_purge_has_steps_and_none_passes_its_end() {
+        let index = index_of(&[3, 3, 0, 3, 3, 3, 3]);
+        let steps = [5, 6, 12, 13].map(|upto| index.steps_before(upto, 4 * 48));
+        assert_eq!(steps, [vec![], vec![], vec![6], vec![6, 12]]);
     }
 
     #[test]

@@ -2,7 +2,15 @@
 
 use super::LogHandle;
 
+/// Appends wait while the writer removes segments, so one purge removes only about this much.
+const STEP_BYTES: u64 = 32 << 20;
+
 impl LogHandle {
+    /// The purges that should precede one up to `upto`.
+    pub(crate) fn purge_steps(&self, upto: u64) -> Vec<u64> {
+        self.shared().state.lock().index.steps_before(upto, STEP_BYTES)
+    }
+
     /// The purge that removes all segments before `sequence`; none if there are none. Only a purge removes a segment, even one
     /// without entries.
     pub(crate) fn purge_before(&self, sequence: u64) -> Option<u64> {
