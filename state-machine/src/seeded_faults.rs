@@ -200,8 +200,6 @@ mod planted {
         ScrubKeepsSegment,
         /// A scrub does not apply to its copy what was committed meanwhile.
         ScrubSkipsReplay,
-        /// A scrub in place does not rewrite the files of the last level.
-        ScrubKeepsLastLevel,
         /// A scrub in place stays in the directory that has the engine's old records.
         ScrubSkipsSwitch,
         /// Apply accepts a check from before a step of an erasure.
@@ -284,7 +282,7 @@ mod planted {
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 122] = [
+        pub const ALL: [(&'static str, Self); 121] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -367,7 +365,6 @@ mod planted {
             ("after-ignores-cut", Self::AfterIgnoresCut),
             ("scrub-keeps-segment", Self::ScrubKeepsSegment),
             ("scrub-skips-replay", Self::ScrubSkipsReplay),
-            ("scrub-keeps-last-level", Self::ScrubKeepsLastLevel),
             ("scrub-skips-switch", Self::ScrubSkipsSwitch),
             ("erasure-unseen", Self::ErasureUnseen),
             ("recheck-keeps-old", Self::RecheckKeepsOld),

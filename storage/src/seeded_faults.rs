@@ -4,6 +4,3 @@ use std::sync::atomic::AtomicBool;
 
 /// While this is set, SQLite goes on after a checkpoint that failed.
 pub static FAILED_SYNC_IGNORED: AtomicBool = AtomicBool::new(false);
-
-/// While this is set, RocksDB's rewrite takes all files of the last level for clean.
-pub static LAST_LEVEL_KEPT: AtomicBool = AtomicBool::new(false);

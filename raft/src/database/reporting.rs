@@ -66,10 +66,6 @@ impl ReportingDb {
         if tidemark_state_machine::seeded!(FailedSyncIgnored) {
             tidemark_storage::seeded_faults::FAILED_SYNC_IGNORED.store(true, Ordering::Relaxed);
         }
-        #[cfg(feature = "seeded-faults")]
-        if tidemark_state_machine::seeded!(ScrubKeepsLastLevel) {
-            tidemark_storage::seeded_faults::LAST_LEVEL_KEPT.store(true, Ordering::Relaxed);
-        }
         let reporter = Arc::new(FaultReporter { fault, is_retired: AtomicBool::new(false) });
         let listener = Arc::clone(&reporter);
         db.on_failure(Box::new(move |error| listener.report(error)));

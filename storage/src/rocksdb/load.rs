@@ -88,8 +88,9 @@ impl BulkLoad for Load {
         self.checks.check(&key, &value)?;
         let family = Family::of(&key);
         let file_bytes = self.shared.tuning().files.file_bytes;
-        if self.table.as_ref().is_some_and(|table| table.bytes as u64 >= file_bytes || table.family != family)
-        {
+        // The compressed size counts, as in a compaction: each file costs a dictionary and a descriptor.
+        let is_full = |table: &Table| table.writer.borrow_dependent().file_size() >= file_bytes;
+        if self.table.as_ref().is_some_and(|table| is_full(table) || table.family != family) {
             self.finish_table()?;
         }
         let table = match &mut self.table {

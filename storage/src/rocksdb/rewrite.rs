@@ -79,10 +79,8 @@ impl RocksDbRewrite {
     }
 
     fn is_doubtful(&self, file: &TableFile) -> bool {
-        #[cfg(feature = "seeded-faults")]
-        if file.file.level == LAST_LEVEL
-            && crate::seeded_faults::LAST_LEVEL_KEPT.load(std::sync::atomic::Ordering::Relaxed)
-        {
+        #[cfg(test)]
+        if file.file.level == LAST_LEVEL && tests::KEEPS_LAST_LEVEL.get() {
             return false;
         }
         file.sequences.is_none_or(|(smallest, largest)| largest > 0 && smallest <= self.start)

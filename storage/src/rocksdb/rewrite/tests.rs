@@ -1,4 +1,4 @@
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{cell::Cell, collections::BTreeSet, fs, path::Path};
 
 use super::*;
 use crate::{
@@ -8,6 +8,11 @@ use crate::{
 
 const ROWS: u32 = 4_000;
 const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
+
+thread_local! {
+    /// A seeded fault: a rewrite takes all files of the last level for clean.
+    pub(super) static KEEPS_LAST_LEVEL: Cell<bool> = const { Cell::new(false) };
+}
 
 fn engine(compress_above_bytes: u64) -> RocksDbEngine {
     let files = FileOptions { file_bytes: 16 << 10, compress_above_bytes, ..FileOptions::default() };
@@ -129,6 +134,26 @@ fn an_old_row_leaves_although_its_replacement_is_replaced_after_the_start() {
 }
 
 #[test]
+fn an_old_row_in_a_file_that_is_moved_unread_stays_unless_the_last_level_is_rewritten() {
+    for is_faulty in [true, false] {
+        KEEPS_LAST_LEVEL.set(is_faulty);
+        let (root, engine) = (tempfile::tempdir().unwrap(), engine(u64::MAX));
+        let [dir, next] = ["db-1", "db-2"].map(|name| root.path().join(name));
+        let db = engine.create(&dir).unwrap();
+        let mut batch = Batch::new();
+        batch.put(event(7), secret(7));
+        db.commit(batch, Durability::Buffered).unwrap();
+        // With a view between them, both versions are flushed into one file.
+        let (view, files) = (db.snapshot().unwrap(), db.files().unwrap());
+        commit(&*db, |batch| batch.put(event(7), "erased"));
+        drop(view);
+        finish(files.rewrite());
+        files.checkpoint(&next).unwrap();
+        assert_eq!(files_with(&next, &secret(7)[..40]).len(), usize::from(is_faulty));
+    }
+}
+
+#[test]
 fn destroying_a_database_removes_the_links_of_its_unfinished_checkpoint() {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir(root.path().join("db-2.tmp")).unwrap();
@@ -170,6 +195,19 @@ fn only_a_large_database_at_its_feature_level_gets_zstd_in_compactions_and_loads
             assert!(rows().all(|(key, value)| db.get(&key).unwrap().unwrap() == value));
         }
     }
+}
+
+#[test]
+fn a_load_fills_its_files_however_well_the_rows_compress() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = engine(u64::MAX).create(dir.path()).unwrap();
+    let mut load = Arc::clone(&db).bulk_load().unwrap();
+    (0..ROWS).for_each(|number| load.put(event(number).into(), secret(0).into()).unwrap());
+    load.finish().unwrap();
+    let tables = names(dir.path()).into_iter().filter(|name| name.ends_with(".sst"));
+    let sizes = Vec::from_iter(tables.map(|name| fs::metadata(dir.path().join(name)).unwrap().len()));
+    let others = sizes.iter().filter(|size| !(16 << 10..24 << 10).contains(*size)).count();
+    assert!(sizes.len() > 5 && others <= 2, "{sizes:?}");
 }
 
 #[test]
