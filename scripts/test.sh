@@ -414,7 +414,12 @@ installation() {
 }
 
 securing() { scripts/check/check-securing.py "$(scripts/setup/program-of.sh "${baselines[0]}")" "$target/debug/tidemark"; }
-upkeep() { scripts/check/check-upkeep.py "$built/bin/tidemark" "$(scripts/setup/program-of.sh "${baselines[-1]}")"; }
+# The binary of the packages, because the installed one lacks RocksDB.
+upkeep() {
+    local program=$target/release/tidemark
+    [ "${PGO:-}" = no ] || program+=-pgo
+    scripts/check/check-upkeep.py "$program" "$(scripts/setup/program-of.sh "${baselines[-1]}")"
+}
 imports() { scripts/check/check-imports.py --engine sqlite "$built/bin/tidemark"; }
 
 tier_release-check() {

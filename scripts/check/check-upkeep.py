@@ -63,6 +63,16 @@ def files_with(shop: Shop, sst_dump: Path, secret: str) -> list[str]:
     return found
 
 
+def event_files(shop: Shop, sst_dump: Path) -> dict[Path, list[int]]:
+    """The table files of events, each with its smallest and its largest sequence number."""
+    found = {}
+    for path in shop.tables(1).values():
+        text = subprocess.check_output([sst_dump, f"--file={path}", "--show_properties"], text=True, errors="replace")
+        if "column family name: events" in text:
+            found[path] = sorted(map(int, re.findall(r"est sequence number in file: (\d+)", text)))
+    return found
+
+
 def scrub(shop: Shop, options: argparse.Namespace) -> None:
     sst_dump, disk, secret = compile_sst_dump(shop.directory), shop.directory / "n1", secrets.token_hex(12)
     disk.mkdir()
@@ -85,6 +95,7 @@ def scrub(shop: Shop, options: argparse.Namespace) -> None:
         time.sleep(3)
         shop.stop(1)
         assert any(name.endswith(".sst") for name in files_with(shop, sst_dump, secret))
+        last_old = max(largest for _, largest in event_files(shop, sst_dump).values())
         shop.start(1)
         shop.wait_until_serving()
         subprocess.run(["mount", "-o", f"remount,size={size(disk) * 10 // 7 + RESERVE}", disk], check=True)
@@ -113,18 +124,15 @@ def scrub(shop: Shop, options: argparse.Namespace) -> None:
         assert (left := files_with(shop, sst_dump, secret)) == [], f"erased values remain in {left}"
         assert "copies its database" not in shop.log(1) and report["errors"] == 0, report
 
-        is_of_events = partial(subprocess.check_output, text=True, errors="replace")
-        old = {
-            inode: path.open("rb")
-            for inode, path in shop.tables(1).items()
-            if "column family name: events" in is_of_events([sst_dump, f"--file={path}", "--show_properties"])
-        }
+        # Files that were flushed during the first scrub are not old. An open file's inode is not used again.
+        files = event_files(shop, sst_dump).items()
+        old = {path.stat().st_ino: path.open("rb") for path, (smallest, _) in files if smallest <= last_old}
         shop.start(1)
         shop.wait_until_serving()
         assert shop.ask("erase", BOUNDARY, "customer=second", "--fields=alias", "--yes")["events"] == 10
         shop.program.output("cluster", "scrub", "--wait")
         rewritten = len(old.keys() - shop.tables(1).keys())
-        print(f"no file has the values after {len(options.kills)} kills; a second scrub rewrote {rewritten} of {len(old)} files of events")
+        print(f"no file has the values after {len(options.kills)} kills; a second scrub rewrote {rewritten} of {len(old)} old event files")
         assert rewritten <= 15
         shop.kill()
 
@@ -225,7 +233,8 @@ def compression(shop: Shop, options: argparse.Namespace) -> None:
     shop.stop(1)
 
     shop.flags = own_flags
-    shop.start(1)
+    # Each memtable becomes a file with its own dictionary. This size gives compressed files of about 1 MiB.
+    shop.start(1, "--storage-memtable-bytes=4MiB")
     shop.wait_until_serving()
     wait_until("the level rises", lambda: shop.ask("cluster", "status")["feature_level"] > level)
     shop.program.output("cluster", "scrub", "--full", "--wait")
