@@ -24,6 +24,16 @@ def showing(table: str) -> list[Path]:
 def write(table: str, text: str) -> None:
     for page in showing(table):
         page.write_text(place_of(table).sub(lambda _: f"\n{text}\n", page.read_text()))
+    if table == "peers":
+        write("headline", headline(text))
+
+
+def headline(peers: str) -> str:
+    """The rows and columns of the table `peers` that the README shows."""
+    rows = [line.strip("| ").split(" | ") for line in peers.splitlines() if line.startswith("|") and "on SQLite" not in line]
+    columns = [at for at, title in enumerate(rows[0]) if at < 2 or title.startswith(("conditional appends", "default decisions"))]
+    table = "".join(f"| {' | '.join(row[at] for at in columns)} |\n" for row in rows)
+    return f"{table}\n{peers.splitlines()[-1]}\n"
 
 
 def release_build() -> str:
@@ -38,4 +48,4 @@ def date_line(build: str, engine: str, words: list[str]) -> str:
     model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     cores = f"{len(os.sched_getaffinity(0))} cores ({model[1] if model else platform.machine()})"
     gibibytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
-    return f"Table `{shlex.join(words)}`, measured with {build} and {ENGINES[engine]}, on {cores} with {gibibytes:.0f} GiB."
+    return f"The benchmark `{shlex.join(words)}` ran with {build} and {ENGINES[engine]}, on {cores} with {gibibytes:.0f} GiB."

@@ -107,10 +107,12 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         cell, own = (row.name(), row.nodes, column), (ROWS[0].name(), row.nodes, column)
         if row.store and column[0] == "optimistic":
             cell = row.name(), row.nodes, ("decide", column[1])
-        return runs.shown(cell) + (f" ({runs.ratio(cell, own)})" if cell in cells and cell != own else "")
+        if cell not in cells or cell == own:
+            return runs.shown(cell)
+        return f"{runs.shown(cell)} ({round(runs.median(cell)) / round(runs.median(own)):.2f})"
 
     head = [f"{WORKS[work]}, {clients:,} client{'s' * (clients > 1)}" for work, clients in columns]
     lines = ([row.name(), str(row.nodes), *(shown(row, column) for column in columns)] for row in rows)
     print_table(["per second (ratio to Tidemark)", "nodes", *head], lines)
     versions = ", ".join(f"{row.name()} {row.store.version()}" for row in rows if row.store)
-    print(f"{versions}. {runs.fsync()}" if versions else runs.fsync())
+    print(f"The other stores were {versions}. {runs.fsync()}" if versions else runs.fsync())
