@@ -8,6 +8,7 @@ use std::io::Read;
 
 use futures::future::try_join_all;
 use itertools::Itertools;
+use serde::de::IgnoredAny;
 use tidemark_proto::v1::Tracking;
 
 use super::{
@@ -46,11 +47,14 @@ pub async fn look_up(
     let mut text = Vec::new();
     // The check of the file reports what is wrong with it, with the line.
     let _ = input.source.open_text(encoding_rs::UTF_8)?.take(BYTES_MAX).read_to_end(&mut text);
+    // The fields around a list change when it grows, so the mark is of the list. Earlier builds marked the whole text.
+    let list = input.mapping.list.as_deref().and_then(|path| list_in(&text, path));
     let position = flags(input);
     let (mut own_mark, mut earlier) = (None, None);
     // A name keeps its first value, so an import with other types needs names of its own.
     for types in [None, Some(position >> FLAG_BITS)] {
-        let mut names = names(&text, input, options, types);
+        let texts = [&text[..]].into_iter().chain(list);
+        let mut names = Vec::from_iter(texts.flat_map(|text| names(text, input, options, types)));
         let find = |name| async move {
             patiently(options.patience, || destination.mark(&options.boundary, name)).await.0
         };
@@ -70,6 +74,18 @@ pub async fn look_up(
         earlier.get_or_insert(Earlier::OtherType);
     }
     Ok((own_mark, earlier))
+}
+
+/// The first list of objects under the last name of `path`, as far as `text` has it.
+fn list_in<'a>(text: &'a [u8], path: &str) -> Option<&'a [u8]> {
+    let name = format!("{}\"", path.rsplit('.').next()?);
+    let is_name = |part: &[u8]| b"\".".contains(&part[0]) && part[1..] == *name.as_bytes();
+    text.windows(name.len() + 1).positions(is_name).find_map(|at| {
+        let value = text[at + name.len() + 1..].trim_ascii_start().strip_prefix(b":")?.trim_ascii_start();
+        value.strip_prefix(b"[")?.trim_ascii_start().strip_prefix(b"{")?;
+        let mut values = serde_json::Deserializer::from_slice(value).into_iter::<IgnoredAny>();
+        Some(if values.next()?.is_ok() { &value[..values.byte_offset()] } else { value })
+    })
 }
 
 /// One for each line, because the file may have been shorter.

@@ -148,6 +148,23 @@ async fn neither_ids_nor_a_progress_file_nor_a_corrected_type_hide_other_flags()
 }
 
 #[tokio::test]
+async fn the_fields_around_a_grown_list_do_not_hide_other_flags() {
+    for (is_indented, grown) in [(false, 4), (true, 4), (false, 6_000), (true, 6_000)] {
+        let cluster = FakeCluster::default();
+        let import = async |count: usize, flags: &str| {
+            let items = Vec::from_iter((0..count).map(|n| json!({"n": format!("${n}")})));
+            let file = json!({"count": count, "items": items, "next": null});
+            let text = if is_indented { format!("{file:#}") } else { file.to_string() };
+            import_as(false, &cluster, text.as_bytes(), &format!("--list=items --type=T {flags}")).await
+        };
+        import(2, "--number=n").await.unwrap();
+        assert!(import(grown, "").await.unwrap_err().contains("with other flags"));
+        import(4, "--number=n").await.unwrap();
+        assert_eq!(cluster.events().len(), 4);
+    }
+}
+
+#[tokio::test]
 async fn times_that_an_earlier_release_has_skipped_do_not_make_a_new_import() {
     let (text, flags) =
         ("at\n2026-01-15 10:00:00 UTC\n2026-01-15T11:00:00Z\n", "--type=T --utc=at --skip-invalid");
