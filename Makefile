@@ -83,6 +83,7 @@ fix: ## Formats the code and writes the generated files
 	$(call build,program,sqlite)
 	$(target_dir)/debug/tidemark server --config-reference > docs/reference/configuration.md.new
 	mv docs/reference/configuration.md.new docs/reference/configuration.md
+	WRITE_COMMANDS=1 cargo test --locked -p tidemark-cli --features console,orisun,sqlite --lib the_reference_of_the_commands
 	WRITE_ATTEMPTS=1 cargo test --locked -p tidemark-client --lib the_table_for_the_other_clients
 	scripts/clients.sh fix
 

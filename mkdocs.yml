@@ -82,6 +82,7 @@ nav:
       - reference/http.md
       - reference/wire-protocol.md
       - reference/command-line.md
+      - reference/commands.md
       - reference/configuration.md
       - reference/metrics.md
       - benchmarks.md

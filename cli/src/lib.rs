@@ -281,7 +281,7 @@ pub fn main_with_commit(commit: &str) -> ExitCode {
 }
 
 fn root() -> clap::Command {
-    let mut root = command_line::describe_boundaries(Cli::command());
+    let mut root = command_line::describe_boundaries(server::hide_unused_settings(Cli::command()));
     root.build();
     overview::by_topic(root)
 }
@@ -456,6 +456,19 @@ mod tests {
         ] {
             let refused = parsed(typed).unwrap_err();
             assert!(refused.contains(meant), "{refused}");
+        }
+    }
+
+    #[test]
+    fn the_help_for_an_outage_is_short_and_hidden_settings_are_accepted() {
+        let flag = "--sequencer-flush-timeout-ms";
+        assert!(parsed("server --help").unwrap_err().contains(flag));
+        for command in ["restore --archive", "archive promote", "archive verify", "archive status", "health"]
+        {
+            let help = parsed(&format!("{command} --help")).unwrap_err();
+            let needed = if command == "health" { "--listen" } else { "--archive-key-file" };
+            assert!(help.contains(needed) && !help.contains(flag), "{help}");
+            assert!(parsed(&format!("{command} {flag} 5")).unwrap().contains("sequencer.flush_timeout_ms"));
         }
     }
 

@@ -101,6 +101,29 @@ impl FromArgMatches for KeyFlags {
     }
 }
 
+/// Leaves in the help of other commands only the settings that matter to them. They still accept all.
+pub fn hide_unused_settings(root: clap::Command) -> clap::Command {
+    const CLUSTER: &str = "data-dir engine id-token node-id initial-members";
+    const STORE: &str = "archive-url archive-key-file archive-credentials archive-endpoint archive-virtual-hosted archive-region archive-ca";
+    fn showing(command: clap::Command, lists: &[&str]) -> clap::Command {
+        command.mut_args(|arg| {
+            let is_shown =
+                lists.iter().flat_map(|list| list.split(' ')).any(|flag| arg.get_long() == Some(flag));
+            if arg.get_help_heading() == Some(KEYS_HEADING) { arg.hide(!is_shown) } else { arg }
+        })
+    }
+    root.mut_subcommands(|command| match command.get_name() {
+        "health" => showing(command, &["listen tls-certificate"]),
+        "restore" => showing(command, &[CLUSTER, STORE]),
+        "archive" => command.mut_subcommands(|own| match own.get_name() {
+            "promote" => showing(own, &[CLUSTER, STORE]),
+            "verify" => showing(own, &["engine", STORE]),
+            _ => showing(own, &[STORE]),
+        }),
+        _ => command,
+    })
+}
+
 fn flag(key: &'static Key) -> Arg {
     let defaults = Config::default();
     let default = match (key.default_words, (key.get)(&defaults)) {

@@ -10,3 +10,6 @@ pub mod rewind;
 pub mod time;
 pub mod time_span;
 pub mod version;
+
+#[cfg(all(test, feature = "console", feature = "orisun"))]
+mod reference;
