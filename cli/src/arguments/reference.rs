@@ -2,9 +2,8 @@
 
 use clap::{Arg, Args, Command};
 use itertools::Itertools;
-use tidemark_server::config::KEYS;
 
-use crate::access::Connection;
+use crate::{access::Connection, server::KEYS_HEADING};
 
 const INTRODUCTION: &str = "# Commands
 
@@ -35,17 +34,14 @@ fn item(arg: &Arg) -> String {
     let mut text = format!("* {short}`{arg}`: {}.", help.trim_end_matches('.'));
     // The engines depend on the features of the build.
     if arg.get_action().takes_values() && arg.get_id() != "engine" {
-        for value in arg.get_possible_values().iter().filter(|value| !value.is_hide_set()) {
-            let help = value.get_help().map(|help| format!(": {}", escaped(&help.to_string())));
-            text += &format!("\n    * `{}`{}", value.get_name(), help.unwrap_or_default());
-        }
         if let [default] = arg.get_default_values()
             && !default.is_empty()
         {
-            text.insert_str(
-                text.find('\n').unwrap_or(text.len()),
-                &format!(" The default is `{}`.", default.display()),
-            );
+            text += &format!(" The default is `{}`.", default.display());
+        }
+        for value in arg.get_possible_values().iter().filter(|value| !value.is_hide_set()) {
+            let help = value.get_help().map(|help| format!(": {}", escaped(&help.to_string())));
+            text += &format!("\n    * `{}`{}", value.get_name(), help.unwrap_or_default());
         }
     }
     text + "\n"
@@ -65,10 +61,10 @@ fn write_commands(page: &mut String, parent: &Command, path: &str, shared: &[Str
                 format!("\n{}\n", escaped(part))
             };
         }
-        let takes_settings = command.get_arguments().any(|arg| arg.get_id() == "config");
-        let is_setting = |arg: &Arg| takes_settings && KEYS.iter().any(|key| arg.get_id() == key.path);
         let is_own = |arg: &&Arg| {
-            !(arg.is_hide_set() || is_setting(arg) || LEFT_OUT.contains(&arg.get_long().unwrap_or_default()))
+            !(arg.is_hide_set()
+                || arg.get_help_heading() == Some(KEYS_HEADING)
+                || LEFT_OUT.contains(&arg.get_long().unwrap_or_default()))
         };
         let items =
             command.get_arguments().filter(is_own).map(item).filter(|item| !shared.contains(item)).join("");
