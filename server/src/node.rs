@@ -1,35 +1,17 @@
 //! Starts the parts of a node, connects them, and stops them in order. Only this file chooses their concrete types.
 
-mod addresses;
 #[doc(hidden)]
 pub mod archive;
-mod certificate_files;
-mod clean_backup;
-mod descriptors;
 mod diagnostics;
-mod disk;
-mod examine;
-mod force_new;
-mod founders;
-mod health;
-mod http_layer;
-mod join;
-mod listeners;
-mod memory;
-mod metrics_listener;
-mod moved_members;
+mod membership;
+mod offline;
 mod options;
-mod peer_handler;
-mod raft_group;
-mod rejoin;
-mod removal;
-mod restore;
-mod security;
+mod ports;
+mod resources;
 #[cfg(feature = "seeded-faults")]
 mod shifted_clock;
 mod start_error;
 mod telemetry;
-mod threads;
 
 use std::{
     net::SocketAddr,
@@ -52,18 +34,28 @@ use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    addresses::{bind, bind_if_set, expose},
-    descriptors::Descriptors,
-    health::Health,
-    listeners::{serve_clients, serve_peers},
-    metrics_listener::serve_metrics,
+    membership::{
+        join,
+        raft_group::{RaftGroupParts, start_group},
+        removal,
+    },
     options::{
         engine, grpc_options, half_of_the_cores, history_check_options, nats_source, relay_options,
         sequencer_options,
     },
-    raft_group::{RaftGroupParts, start_group},
-    security::{AdminTokenFile, Port},
-    threads::ConsensusThreads,
+    ports::{
+        addresses::{self, bind, bind_if_set, expose},
+        certificate_files,
+        health::Health,
+        listeners::{serve_clients, serve_peers},
+        metrics_listener::serve_metrics,
+        security::{self, AdminTokenFile, Port},
+    },
+    resources::{
+        descriptors::Descriptors,
+        disk,
+        threads::{self, ConsensusThreads},
+    },
 };
 use crate::{
     api::{Api, Parts, join::Admissions},
@@ -78,16 +70,16 @@ use crate::{
     write_path::{Router, Sequencer, WritePath},
 };
 
-pub use certificate_files::TlsError;
-pub use clean_backup::{CleanError, UnpackedBackup};
-pub use descriptors::raise_descriptor_limit;
-pub use examine::examine;
-pub use force_new::force_new;
+pub use offline::clean_backup::{CleanError, UnpackedBackup};
+pub use offline::examine::examine;
+pub use offline::force_new::force_new;
+pub use offline::restore::{RestoreError, restore};
+pub use ports::certificate_files::TlsError;
 #[doc(hidden)]
-pub use peer_handler::NodePeerHandler;
-pub use restore::{RestoreError, restore};
+pub use ports::peer_handler::NodePeerHandler;
+pub use resources::descriptors::raise_descriptor_limit;
+pub use resources::threads::start_runtime;
 pub use start_error::StartError;
-pub use threads::start_runtime;
 
 /// Why a running node ended by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]

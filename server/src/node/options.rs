@@ -5,7 +5,11 @@ use std::{sync::Arc, time::Duration};
 use tidemark_raft::network::grpc::GrpcOptions;
 use tidemark_storage::{EngineOptions, Mode, contract::Engine, engines::FileOptions};
 
-use super::{StartError, certificate_files, descriptors::Descriptors, memory};
+use super::{
+    StartError,
+    ports::certificate_files,
+    resources::{descriptors::Descriptors, memory},
+};
 use crate::{
     config::{Config, Engine as EngineName},
     relay::{self, Source},

@@ -6,7 +6,7 @@ use tidemark_proto::ApiError;
 use tidemark_raft::{error::StartError as GroupError, network::tls::CertificateError};
 use tidemark_storage::space::Shortage;
 
-use super::{TlsError, removal};
+use super::{TlsError, membership::removal};
 use crate::{config::Address, relay};
 
 /// Why a node could not be started.
@@ -35,7 +35,7 @@ pub enum StartError {
         shortage: Shortage,
     },
     /// A file with a certificate or a key cannot be read.
-    #[error("read {}, which peer_tls names: {source}", path.display())]
+    #[error("{source}")]
     CertificateFile {
         /// The file.
         path: PathBuf,
@@ -43,10 +43,10 @@ pub enum StartError {
         source: std::io::Error,
     },
     /// Other members could not be shown or checked with what `peer_tls` names.
-    #[error("use what peer_tls names: {0}")]
+    #[error("cannot use the files of [peer_tls]: {0}")]
     Certificates(#[from] CertificateError),
     /// Clients could not be served with what `tls` names.
-    #[error("use what tls names: {0}")]
+    #[error("{0}")]
     Tls(#[from] TlsError),
     /// The Raft group could not be started.
     #[error(transparent)]

@@ -7,8 +7,11 @@ use crate::{
     access::certificate_expiries_ms,
     config::Config,
     node::{
-        StartError, addresses::bind_if_set, certificate_files, descriptors::Descriptors,
-        options::nats_source, telemetry,
+        StartError,
+        options::nats_source,
+        ports::{addresses::bind_if_set, certificate_files},
+        resources::descriptors::Descriptors,
+        telemetry,
     },
     relay,
 };

@@ -25,7 +25,7 @@ pub use self::{
     promotion::{Promoted, Promotion, promote},
     restore::{Point, Request, Restore, verify},
 };
-use super::{StartError, founders::Founders};
+use super::{StartError, membership::founders::Founders};
 use crate::{
     api::Api,
     config::{Config, Superseded},

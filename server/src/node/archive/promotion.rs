@@ -75,8 +75,7 @@ pub async fn promote(
     let wrote = format!("{} wrote {} ago", text::owner(&ended), duration_ms(silence_ms));
     let mut warnings = Vec::new();
     if !wanted.force && !seeded!(PromotesUnchecked) {
-        let unchecked =
-            format!("{dir} is no standby's data directory, so nothing shows that a site would take over");
+        let unchecked = format!("there is no standby in {dir}, so nothing shows that a site would take over");
         if !is_standby && (directory.is_ok_and(|member| member.is_some()) || may_run && wanted.confirm) {
             return Err(refused(format!(
                 "{unchecked}, and {wrote}: run this where a standby runs, or add --force"

@@ -18,7 +18,10 @@ use tidemark_storage::Db;
 use super::{open, refused};
 use crate::{
     config::Config,
-    node::{UnpackedBackup, clean_backup, restore::target},
+    node::{
+        UnpackedBackup,
+        offline::{clean_backup, restore::target},
+    },
 };
 
 /// What is to be restored.

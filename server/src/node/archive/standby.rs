@@ -26,12 +26,14 @@ use crate::{
     metrics::{self, archive::StandbyReadings},
     node::{
         StartError,
-        addresses::bind_if_set,
-        certificate_files,
-        descriptors::Descriptors,
-        metrics_listener::{asks_for_quorum, probed, serve},
-        restore::target,
-        security::Port,
+        offline::restore::target,
+        ports::{
+            addresses::bind_if_set,
+            certificate_files,
+            metrics_listener::{asks_for_quorum, probed, serve},
+            security::Port,
+        },
+        resources::descriptors::Descriptors,
     },
 };
 

@@ -11,30 +11,30 @@ use tidemark_raft::{
 };
 use tidemark_storage::contract::Engine;
 
-use super::{
-    StartError, disk,
-    founders::Founders,
-    join,
-    moved_members::MovedMembers,
-    options::{SNAPSHOT_BLOCK_BYTES, segment_bytes},
-    rejoin,
+use super::{founders::Founders, join, moved_members::MovedMembers, rejoin};
+use crate::{
+    config::Config,
+    node::{
+        StartError,
+        options::{SNAPSHOT_BLOCK_BYTES, segment_bytes},
+        resources::disk,
+    },
 };
-use crate::config::Config;
 
 /// Its number.
-pub(super) const RAFT_GROUP: u32 = 0;
+pub(in crate::node) const RAFT_GROUP: u32 = 0;
 
 /// What the Raft group is started with, besides the configuration.
-pub(super) struct RaftGroupParts {
-    pub(super) data_dir: PathBuf,
-    pub(super) engine: Arc<dyn Engine>,
-    pub(super) advertised: String,
-    pub(super) grpc: GrpcOptions,
-    pub(super) clock: Arc<dyn Clock>,
+pub(in crate::node) struct RaftGroupParts {
+    pub(in crate::node) data_dir: PathBuf,
+    pub(in crate::node) engine: Arc<dyn Engine>,
+    pub(in crate::node) advertised: String,
+    pub(in crate::node) grpc: GrpcOptions,
+    pub(in crate::node) clock: Arc<dyn Clock>,
 }
 
 /// Starts the group as the member that the directory knows, that the configuration names, or that joins.
-pub(super) async fn start_group(
+pub(in crate::node) async fn start_group(
     config: Config,
     parts: RaftGroupParts,
     executor: TokioExecutor,

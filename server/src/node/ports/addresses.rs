@@ -17,17 +17,19 @@ use tidemark_raft::{
     network::listener::{Bounds, Listener},
 };
 
-use super::StartError;
-use crate::config::{Address, Config};
+use crate::{
+    config::{Address, Config},
+    node::StartError,
+};
 
 /// Listens on `address`.
-pub(super) async fn bind(address: &Address, bounds: Bounds) -> Result<Listener, StartError> {
+pub(in crate::node) async fn bind(address: &Address, bounds: Bounds) -> Result<Listener, StartError> {
     let bound = async { Listener::bind(address.resolve()?, bounds).await };
     bound.await.map_err(|source| StartError::Listen { address: address.clone(), source })
 }
 
 /// Listens on `address`, if there is one.
-pub(super) async fn bind_if_set(
+pub(in crate::node) async fn bind_if_set(
     address: Option<&Address>,
     bounds: Bounds,
 ) -> Result<Option<Listener>, StartError> {
@@ -35,13 +37,13 @@ pub(super) async fn bind_if_set(
 }
 
 /// The name of a node within its process. It stays the same after a restart, so clients reconnect.
-pub(super) fn in_process_name(data_dir: &Path) -> String {
+pub(in crate::node) fn in_process_name(data_dir: &Path) -> String {
     let path = data_dir.canonicalize().unwrap_or_else(|_| data_dir.to_owned());
     blake3::hash(path.as_os_str().as_encoded_bytes()).to_hex()[..32].to_owned()
 }
 
 /// If `address` means loopback here, makes its `listener` reachable for the `others`.
-pub(super) async fn expose(
+pub(in crate::node) async fn expose(
     listener: &mut Listener,
     address: &Address,
     others: &[Address],
@@ -62,7 +64,7 @@ pub(super) async fn expose(
 
 /// The other members. The configuration knows only those of the first start, and the log knows none before a leader has
 /// called.
-pub(super) fn other_members(config: &Config, raft: &Handle) -> Vec<Address> {
+pub(in crate::node) fn other_members(config: &Config, raft: &Handle) -> Vec<Address> {
     let own_id = raft.identity().node_id;
     let founders = config.cluster.initial_members.iter().filter(|(id, _)| **id != config.node_id());
     let configured = founders.map(|(_, other)| other).chain(&config.cluster.join).cloned();
@@ -77,7 +79,7 @@ pub(super) fn other_members(config: &Config, raft: &Handle) -> Vec<Address> {
 }
 
 /// The address for clients that other nodes and clients are told.
-pub(super) fn advertised(config: &Config, clients: &Listener) -> Address {
+pub(in crate::node) fn advertised(config: &Config, clients: &Listener) -> Address {
     match &config.advertise {
         Some(address) => address.clone(),
         None if is_hidden(&config.listen, clients) => {

@@ -13,8 +13,11 @@ use tonic::{
     transport::{Channel, Endpoint},
 };
 
-use super::{StartError, rejoin};
-use crate::config::{Address, Config};
+use super::rejoin;
+use crate::{
+    config::{Address, Config},
+    node::StartError,
+};
 
 /// How long a member may take to answer: it may have to wait for a leader.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,10 +26,10 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause between two requests.
-pub(super) const ASK_AGAIN: Duration = Duration::from_millis(500);
+pub(in crate::node) const ASK_AGAIN: Duration = Duration::from_millis(500);
 
 /// The identity of a node that joins the cluster at `address`, or has joined it before. Asks until a member answers.
-pub(super) async fn join(
+pub(in crate::node) async fn join(
     config: &Config,
     address: &Address,
     certificates: Option<&Certificates>,
@@ -55,13 +58,17 @@ pub(super) async fn join(
 }
 
 /// The members through which this node joins.
-pub(super) fn contacts(config: &Config) -> Vec<Address> {
+pub(in crate::node) fn contacts(config: &Config) -> Vec<Address> {
     let founders = rejoin::other_founders(config).into_values().filter(|_| config.cluster.rejoin);
     founders.chain(config.cluster.join.clone()).collect()
 }
 
 /// The request to admit the node at `own_address`.
-pub(super) fn request(config: &Config, own_address: Option<&Address>, store_id: StoreId) -> JoinRequest {
+pub(in crate::node) fn request(
+    config: &Config,
+    own_address: Option<&Address>,
+    store_id: StoreId,
+) -> JoinRequest {
     JoinRequest {
         store_id: store_id.to_vec().into(),
         peer_address: own_address.map(ToString::to_string).unwrap_or_default(),
@@ -72,7 +79,7 @@ pub(super) fn request(config: &Config, own_address: Option<&Address>, store_id: 
 }
 
 /// Asks the member at `address` once to admit the node. Nothing if that may succeed later.
-pub(super) async fn attempt(
+pub(in crate::node) async fn attempt(
     request: JoinRequest,
     address: &Address,
     certificates: Option<&Certificates>,
@@ -98,7 +105,7 @@ pub(super) async fn attempt(
 }
 
 /// Asks the member at `address` whether the node `identity` is still a member. Changes nothing.
-pub(super) async fn confirm(
+pub(in crate::node) async fn confirm(
     address: &Address,
     certificates: Option<&Certificates>,
     identity: Identity,
@@ -110,7 +117,7 @@ pub(super) async fn confirm(
     ask(address, certificates, request, CONFIRM_TIMEOUT).await
 }
 
-pub(super) async fn connect(
+pub(in crate::node) async fn connect(
     address: &Address,
     certificates: Option<&Certificates>,
 ) -> Result<AdmissionClient<Channel>, ApiError> {

@@ -5,7 +5,7 @@ use tidemark_http::{Handler, Layer, Options};
 use crate::config::Config;
 
 /// The layer in front of `grpc`.
-pub(super) fn of(config: &Config, grpc: Handler, message_bytes_max: usize) -> Layer {
+pub(in crate::node) fn of(config: &Config, grpc: Handler, message_bytes_max: usize) -> Layer {
     let own = config.advertise.iter().chain([&config.listen]).map(|address| address.host.clone());
     let layer = Layer::new(&Options {
         hosts: config.http.hosts.iter().cloned().chain(own).collect(),

@@ -7,16 +7,16 @@ use tidemark_raft::cluster_id;
 use crate::config::Config;
 
 /// The members of a cluster's first start.
-pub(super) struct Founders {
+pub(in crate::node) struct Founders {
     /// What they call themselves; `None` for a single node without configuration, which draws an id.
-    pub(super) cluster_id: Option<[u8; 16]>,
+    pub(in crate::node) cluster_id: Option<[u8; 16]>,
     /// Their peer addresses.
-    pub(super) members: BTreeMap<u64, String>,
+    pub(in crate::node) members: BTreeMap<u64, String>,
 }
 
 impl Founders {
     /// `node_id` is who a single node is.
-    pub(super) fn of(config: &Config, node_id: u64) -> Self {
+    pub(in crate::node) fn of(config: &Config, node_id: u64) -> Self {
         let members: Vec<(u64, String)> =
             config.cluster.initial_members.iter().map(|(id, address)| (*id, address.to_string())).collect();
         if members.is_empty() {

@@ -13,8 +13,10 @@ use tidemark_raft::{
     network::tls::{CertificateError, Certificates, ClientsPem, Pem, ServerCertificate},
 };
 
-use super::StartError;
-use crate::config::{Address, Config};
+use crate::{
+    config::{Address, Config},
+    node::StartError,
+};
 
 /// How often the files are read.
 const READ_EVERY: Duration = Duration::from_secs(2);
@@ -27,7 +29,7 @@ const READS_PER_ERROR: u32 = 300;
 #[non_exhaustive]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("read {}: {source}", path.display())]
+    #[error("{source}")]
     File {
         /// The file.
         path: PathBuf,
@@ -35,7 +37,7 @@ pub enum TlsError {
         source: std::io::Error,
     },
     /// A file does not hold what it should.
-    #[error(transparent)]
+    #[error("cannot use the files of [tls]: {0}")]
     Content(#[from] CertificateError),
     /// Every client would be a member.
     #[error(
@@ -50,10 +52,14 @@ fn read_for_members(config: &Config) -> Result<Option<(Pem, Vec<u8>)>, StartErro
     let (Some(authority), Some(certificate), Some(key)) = (&tls.ca, &tls.certificate, &tls.key) else {
         return Ok(None);
     };
-    let read = |path: &PathBuf| {
-        std::fs::read(path).map_err(|source| StartError::CertificateFile { path: path.clone(), source })
+    let read = |setting, path: &PathBuf| {
+        read_file(setting, path).map_err(|source| StartError::CertificateFile { path: path.clone(), source })
     };
-    let pem = Pem { authority: read(authority)?, certificate: read(certificate)?, key: read(key)? };
+    let pem = Pem {
+        authority: read("peer_tls.ca", authority)?,
+        certificate: read("peer_tls.certificate", certificate)?,
+        key: read("peer_tls.key", key)?,
+    };
     let clients = read_unchecked(config)?;
     if clients.as_ref().is_some_and(|clients| clients.shares_authority_with(&pem.authority)) {
         return Err(TlsError::SharedAuthority.into());
@@ -69,14 +75,27 @@ fn read_for_clients(config: &Config) -> Result<Option<ClientsPem>, StartError> {
 
 fn read_unchecked(config: &Config) -> Result<Option<ClientsPem>, TlsError> {
     let (Some(certificate), Some(key)) = (&config.tls.certificate, &config.tls.key) else { return Ok(None) };
-    let read =
-        |path: &Path| std::fs::read(path).map_err(|source| TlsError::File { path: path.to_owned(), source });
-    let client_authority = config.tls.client_ca.as_deref().map(read).transpose()?;
-    Ok(Some(ClientsPem { certificate: read(certificate)?, key: read(key)?, client_authority }))
+    let read = |setting, path: &Path| {
+        read_file(setting, path).map_err(|source| TlsError::File { path: path.to_owned(), source })
+    };
+    let client_authority =
+        config.tls.client_ca.as_deref().map(|path| read("tls.client_ca", path)).transpose()?;
+    Ok(Some(ClientsPem {
+        certificate: read("tls.certificate", certificate)?,
+        key: read("tls.key", key)?,
+        client_authority,
+    }))
+}
+
+/// The error names the setting, for which the public errors have no field.
+fn read_file(setting: &str, path: &Path) -> std::io::Result<Vec<u8>> {
+    std::fs::read(path).map_err(|error| {
+        std::io::Error::new(error.kind(), format!("cannot read {setting} {}: {error}", path.display()))
+    })
 }
 
 /// The certificates for members to begin with.
-pub(super) fn load(config: &Config) -> Result<Option<Certificates>, StartError> {
+pub(in crate::node) fn load(config: &Config) -> Result<Option<Certificates>, StartError> {
     let certificates = read_for_members(config)?
         .map(|(pem, clients)| Certificates::distrusting(&pem, &clients))
         .transpose()?;
@@ -85,7 +104,7 @@ pub(super) fn load(config: &Config) -> Result<Option<Certificates>, StartError> 
 }
 
 /// The certificate for clients to begin with.
-pub(super) fn load_for_clients(config: &Config) -> Result<Option<ServerCertificate>, StartError> {
+pub(in crate::node) fn load_for_clients(config: &Config) -> Result<Option<ServerCertificate>, StartError> {
     Ok(read_for_clients(config)?
         .as_ref()
         .map(ServerCertificate::new)
@@ -94,7 +113,7 @@ pub(super) fn load_for_clients(config: &Config) -> Result<Option<ServerCertifica
 }
 
 /// Takes over what the files of `peer_tls` say whenever they change, until the node stops.
-pub(super) fn follow_for_members(
+pub(in crate::node) fn follow_for_members(
     config: &Config,
     certificates: Certificates,
     raft: Handle,
@@ -109,7 +128,7 @@ pub(super) fn follow_for_members(
 }
 
 /// The same for `tls`. The log says what clients will not accept.
-pub(super) fn follow_for_clients(
+pub(in crate::node) fn follow_for_clients(
     config: &Config,
     certificate: ServerCertificate,
     advertised: Address,
@@ -128,7 +147,10 @@ pub(super) fn follow_for_clients(
 }
 
 /// The same on a standby, while the future is polled.
-pub(super) fn follow_for_standby(config: &Config, certificate: ServerCertificate) -> BoxFuture<'static, ()> {
+pub(in crate::node) fn follow_for_standby(
+    config: &Config,
+    certificate: ServerCertificate,
+) -> BoxFuture<'static, ()> {
     follow(config, None, read_for_clients, move |pem| certificate.replace(pem))
 }
 

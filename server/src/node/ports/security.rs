@@ -20,20 +20,20 @@ const ADMIN_TOKEN_FILE: &str = "admin.token";
 
 /// Which connections a port takes, and with which certificate.
 #[derive(Clone)]
-pub(super) struct Port {
-    pub(super) entrance: Entrance,
-    pub(super) certificate: Option<ServerCertificate>,
+pub(in crate::node) struct Port {
+    pub(in crate::node) entrance: Entrance,
+    pub(in crate::node) certificate: Option<ServerCertificate>,
 }
 
 impl Port {
-    pub(super) fn of_clients(config: &Config, certificate: Option<ServerCertificate>) -> Self {
+    pub(in crate::node) fn of_clients(config: &Config, certificate: Option<ServerCertificate>) -> Self {
         let handshake = Duration::from_millis(config.limits.handshake_ms);
         let versions = if config.http.enabled { HttpVersions::Both } else { HttpVersions::Two };
         Self { entrance: Entrance { takes_plain: config.insecure, handshake, versions }, certificate }
     }
 
     /// A port that takes plain text asks for no credentials either.
-    pub(super) fn of_metrics(config: &Config, certificate: Option<ServerCertificate>) -> Self {
+    pub(in crate::node) fn of_metrics(config: &Config, certificate: Option<ServerCertificate>) -> Self {
         let takes_plain =
             config.insecure || config.metrics.listen.as_ref().is_none_or(|address| address.is_loopback());
         let Self { entrance, certificate } = Self::of_clients(config, certificate);
@@ -41,7 +41,7 @@ impl Port {
     }
 }
 
-pub(super) fn access_options(
+pub(in crate::node) fn access_options(
     config: &Config,
     (certificate, peer_certificates): (Option<ServerCertificate>, Option<Certificates>),
     admin_token: Option<AdminToken>,
@@ -78,18 +78,18 @@ fn oidc_options(config: &Config) -> Option<OidcOptions> {
 }
 
 /// An existing directory keeps its mode, because a backup agent may rely on it.
-pub(super) fn warn_if_shared(data_dir: &Path) {
+pub(in crate::node) fn warn_if_shared(data_dir: &Path) {
     if fs::metadata(data_dir).is_ok_and(|found| found.mode() & 0o077 != 0) {
         tracing::warn!(path = %data_dir.display(), "other accounts can access the data directory: restrict it with chmod 700");
     }
 }
 
 /// The file `admin.token`, which goes when this is dropped.
-pub(super) struct AdminTokenFile(PathBuf);
+pub(in crate::node) struct AdminTokenFile(PathBuf);
 
 impl AdminTokenFile {
     /// Replaces the token of the last start. Call it only with the lock of `data_dir`. A node runs without one, too.
-    pub(super) fn write(config: &Config, data_dir: &Path) -> Option<(Self, AdminToken)> {
+    pub(in crate::node) fn write(config: &Config, data_dir: &Path) -> Option<(Self, AdminToken)> {
         let (file, token) = (Self(data_dir.join(ADMIN_TOKEN_FILE)), AdminToken::generate());
         // A file that is left may have other permissions, or be open somewhere.
         let _ = fs::remove_file(&file.0);

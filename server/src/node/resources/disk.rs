@@ -8,8 +8,10 @@ use tidemark_raft::{
 };
 use tidemark_storage::space::{Shortage, free_bytes};
 
-use super::StartError;
-use crate::config::{Config, Engine};
+use crate::{
+    config::{Config, Engine},
+    node::StartError,
+};
 
 /// A node that has its log starts with this much, so that clients can read and delete.
 const RESTART_BYTES: u64 = 4 << 20;
@@ -26,7 +28,7 @@ fn reserve(config: &Config, data_dir: &Path) -> Reserve {
 }
 
 /// A node that cannot write would stop soon: better to say so before it takes part.
-pub(super) fn check_space(config: &Config, data_dir: &Path) -> Result<(), StartError> {
+pub(in crate::node) fn check_space(config: &Config, data_dir: &Path) -> Result<(), StartError> {
     let segment_bytes = config.raft.segment_bytes;
     if free_bytes(data_dir).is_ok_and(|free| free < segment_bytes) {
         reserve(config, data_dir).release();
@@ -44,7 +46,7 @@ pub(super) fn check_space(config: &Config, data_dir: &Path) -> Result<(), StartE
 }
 
 /// For a data directory that exists.
-pub(super) fn space_options(config: &Config, data_dir: &Path) -> Options {
+pub(in crate::node) fn space_options(config: &Config, data_dir: &Path) -> Options {
     let disk_bytes =
         rustix::fs::statvfs(data_dir).map_or(0, |disk| disk.f_blocks.saturating_mul(disk.f_frsize));
     let is_reserve_useful = config.engine != Engine::Memory && reserve_bytes(config) >= RESTART_BYTES;

@@ -21,9 +21,9 @@ use tonic::{Status, body::Body, codegen::http, server::NamedService};
 use crate::config::Address;
 
 /// A wrong address is harmless: each call names its cluster, member and store, and any other node refuses it.
-pub(super) struct MovedMembers {
-    pub(super) transport: GrpcTransport,
-    pub(super) addresses: BTreeMap<u64, Address>,
+pub(in crate::node) struct MovedMembers {
+    pub(in crate::node) transport: GrpcTransport,
+    pub(in crate::node) addresses: BTreeMap<u64, Address>,
 }
 
 impl Transport for MovedMembers {
@@ -49,10 +49,10 @@ impl Transport for MovedMembers {
 
 /// Stands in for the peer service of an empty node. It refuses each call, and notes the address of the latest caller.
 #[derive(Clone, Default)]
-pub(super) struct LatestCaller(Arc<Mutex<Option<Address>>>);
+pub(in crate::node) struct LatestCaller(Arc<Mutex<Option<Address>>>);
 
 impl LatestCaller {
-    pub(super) fn take(&self) -> Option<Address> {
+    pub(in crate::node) fn take(&self) -> Option<Address> {
         self.0.lock().take()
     }
 }

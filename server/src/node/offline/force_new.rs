@@ -12,14 +12,16 @@ use tidemark_raft::{
 };
 use tidemark_storage::error::{Error as StorageError, Usage};
 
-use super::{
-    StartError,
-    archive::{not_started, refused},
-    options::{engine, grpc_options},
-    raft_group::RAFT_GROUP,
-    restore::target,
+use super::restore::target;
+use crate::{
+    config::{Config, Engine},
+    node::{
+        StartError,
+        archive::{not_started, refused},
+        membership::raft_group::RAFT_GROUP,
+        options::{engine, grpc_options},
+    },
 };
-use crate::config::{Config, Engine};
 
 /// Makes the stopped member or standby of `config.data_dir` the only voter of a new cluster, whichever engine it has. Blocks on disk.
 ///

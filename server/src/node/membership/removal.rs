@@ -15,12 +15,12 @@ use crate::config::Address;
 const REMOVED: &str = "was removed from this cluster";
 
 /// Whether this answer to [`join::confirm`] says that the node was removed.
-pub(super) fn says_removed(error: &ApiError) -> bool {
+pub(in crate::node) fn says_removed(error: &ApiError) -> bool {
     matches!(error, ApiError::MembersUnchanged { why } if why.contains(REMOVED))
 }
 
 /// A task that ends the node for good once there is a `reason`.
-pub(super) fn exit_after(
+pub(in crate::node) fn exit_after(
     reason: impl Future<Output = String> + Send + 'static,
     supervisor: &Supervisor,
     removed: &CancellationToken,
@@ -35,7 +35,7 @@ pub(super) fn exit_after(
 
 /// Waits until a member has confirmed with a quorum that this node was removed; gives what its operator has to know.
 /// A node that has got no log yet knows only the members that it may have `joined` through.
-pub(super) async fn removed(
+pub(in crate::node) async fn removed(
     raft: Handle,
     joined: Vec<Address>,
     certificates: Option<Certificates>,

@@ -18,19 +18,18 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Response, transport::Server};
 
-use super::{
-    StartError,
-    addresses::{bind, expose},
-    descriptors::Descriptors,
-    founders::Founders,
-    join,
-    listeners::serve_members,
-    moved_members::LatestCaller,
-    removal,
-};
+use super::{founders::Founders, join, moved_members::LatestCaller, removal};
 use crate::{
     api::join::Admissions,
     config::{Address, Config},
+    node::{
+        StartError,
+        ports::{
+            addresses::{bind, expose},
+            listeners::serve_members,
+        },
+        resources::descriptors::Descriptors,
+    },
 };
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,13 +38,13 @@ const FOREIGN: &str =
     "it belongs to another cluster: check `initial_members` and `id_token`, or start this node with `--join`";
 
 /// The initial members beside this node, at their current addresses.
-pub(super) fn other_founders(config: &Config) -> BTreeMap<u64, Address> {
+pub(in crate::node) fn other_founders(config: &Config) -> BTreeMap<u64, Address> {
     let others = config.cluster.initial_members.iter().filter(|(id, _)| **id != config.node_id());
     others.map(|(id, first)| (*id, config.cluster.moved_members.get(id).unwrap_or(first).clone())).collect()
 }
 
 /// The identity with which the node has joined, now or earlier. Nothing if it is a founder.
-pub(super) async fn joined(
+pub(in crate::node) async fn joined(
     config: &Config,
     certificates: Option<&Certificates>,
     data_dir: &Path,
@@ -122,7 +121,7 @@ async fn enter(
                         Err(error) => error.to_string(),
                     };
                     tracing::warn!(
-                        "the data directory is empty; waiting for the founder at {}: {why}",
+                        "the data directory is empty; waiting for the initial member at {}: {why}",
                         founders[&id]
                     );
                 }

@@ -64,7 +64,7 @@ const CLIENT_HEADER_BYTES: u32 = 40 * 1024;
 /// beyond their deadlines. So this is eight times what the queue of saves holds.
 const GIVEN_UP_CALLS_MAX: usize = 32 * 1024;
 
-pub(super) async fn serve_peers(
+pub(in crate::node) async fn serve_peers(
     admissions: Admissions,
     raft: Handle,
     grpc: GrpcOptions,
@@ -91,7 +91,7 @@ pub(super) async fn serve_peers(
 }
 
 /// Serves a peer listener, with TLS if members have certificates.
-pub(super) async fn serve_members(
+pub(in crate::node) async fn serve_members(
     server: tonic::transport::server::Router,
     certificates: Option<Certificates>,
     listener: Listener,
@@ -115,7 +115,7 @@ pub(super) async fn serve_members(
     }
 }
 
-pub(super) async fn serve_clients(
+pub(in crate::node) async fn serve_clients(
     api: Arc<Api>,
     (listener, in_process, port, config): (
         Option<Listener>,

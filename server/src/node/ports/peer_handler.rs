@@ -25,7 +25,7 @@ pub struct NodePeerHandler {
 }
 
 impl NodePeerHandler {
-    pub(super) fn new(api: &Arc<Api>) -> Self {
+    pub(in crate::node) fn new(api: &Arc<Api>) -> Self {
         Self::with_consume(api, Box::new(|api, requests| Box::pin(async move { api.consume_here(requests) })))
     }
 

@@ -18,15 +18,15 @@ pub fn raise_descriptor_limit() {
 
 /// The descriptors that each part may hold. The rest is for the log, the runtimes, and connections to members and to NATS.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Descriptors {
-    pub(super) database: usize,
-    pub(super) clients: Bounds,
-    pub(super) peers: Bounds,
-    pub(super) metrics: Bounds,
+pub(in crate::node) struct Descriptors {
+    pub(in crate::node) database: usize,
+    pub(in crate::node) clients: Bounds,
+    pub(in crate::node) peers: Bounds,
+    pub(in crate::node) metrics: Bounds,
 }
 
 impl Descriptors {
-    pub(super) fn of(config: &Config) -> Self {
+    pub(in crate::node) fn of(config: &Config) -> Self {
         let limit = getrlimit(Resource::Nofile).current.map_or(LIMIT_MAX, |limit| limit.min(LIMIT_MAX));
         Self::within(limit as usize, config.limits.connections)
     }

@@ -13,10 +13,10 @@ use futures::future::BoxFuture;
 use tidemark_raft::environment::{EventLoop, Supervisor, TokioExecutor};
 use tokio::runtime::{Builder, Handle, Runtime};
 
-use super::StartError;
 use crate::{
     api::{Api, intake::Intake},
     config::Config,
+    node::StartError,
 };
 
 /// How long a node that stops waits for its own tasks.
@@ -31,14 +31,14 @@ const MEMBERS_POLL: Duration = Duration::from_millis(250);
 
 /// Whether clients may be served on the thread of consensus. That saves a quarter of the processor time, but would leave the
 /// cores of a larger machine idle.
-pub(super) fn may_share(config: &Config) -> bool {
+pub(in crate::node) fn may_share(config: &Config) -> bool {
     (config.server.runtime_threads, config.server.raft_threads) == (0, 0)
         && thread::available_parallelism().is_ok_and(|cores| cores.get() <= 2)
 }
 
 /// Runs a listener on `consensus` while the node has no heartbeats to send, and then on the caller's runtime. A connection stays
 /// on the runtime that accepted it.
-pub(super) async fn share_while_alone(
+pub(in crate::node) async fn share_while_alone(
     consensus: Handle,
     raft: tidemark_raft::Handle,
     mut listener: BoxFuture<'static, ()>,
@@ -66,7 +66,7 @@ fn no_threads() -> io::Error {
 }
 
 /// The threads of consensus.
-pub(super) struct ConsensusThreads {
+pub(in crate::node) struct ConsensusThreads {
     handle: Handle,
     /// Until this is dropped.
     runtimes: Option<Runtimes>,
@@ -117,7 +117,7 @@ impl Runtimes {
 }
 
 impl ConsensusThreads {
-    pub(super) fn start(threads: usize) -> Result<Self, StartError> {
+    pub(in crate::node) fn start(threads: usize) -> Result<Self, StartError> {
         let (handle, consensus) = Consensus::start(threads).map_err(StartError::Threads)?;
         let background = Builder::new_current_thread()
             .thread_name("tidemark-copy")
@@ -137,38 +137,38 @@ impl ConsensusThreads {
         self.runtimes.as_ref().expect("the runtimes are taken only when this is dropped")
     }
 
-    pub(super) fn runtime(&self) -> &Handle {
+    pub(in crate::node) fn runtime(&self) -> &Handle {
         &self.handle
     }
 
-    pub(super) fn event_loop(&self) -> Option<Arc<EventLoop>> {
+    pub(in crate::node) fn event_loop(&self) -> Option<Arc<EventLoop>> {
         match &self.runtimes().consensus {
             Consensus::OneThread(event_loop, _) => Some(Arc::clone(event_loop)),
             Consensus::Threads(_) => None,
         }
     }
 
-    pub(super) fn regulate_intake(&self, api: &Api) {
+    pub(in crate::node) fn regulate_intake(&self, api: &Api) {
         if let Consensus::OneThread(_, intake) = &self.runtimes().consensus {
             api.intake.get_or_init(|| intake.clone());
         }
     }
 
     /// An executor on `runtime` whose background work runs on the threads with a low priority.
-    pub(super) fn executor(&self, runtime: Handle, supervisor: &Supervisor) -> TokioExecutor {
+    pub(in crate::node) fn executor(&self, runtime: Handle, supervisor: &Supervisor) -> TokioExecutor {
         let background = self.runtimes().background.handle().clone();
         TokioExecutor::new(runtime).with_background(background).supervised(supervisor.clone())
     }
 
     /// Waits as dropping does, but does not hold up the caller's runtime.
-    pub(super) async fn end(self) {
+    pub(in crate::node) async fn end(self) {
         // An error means that this runtime is ending too. The closure is then dropped without being run, and `self` with it.
         // The task takes tokio's panic if the system starts no thread.
         let _ = tokio::spawn(async { tokio::task::spawn_blocking(move || drop(self)).await }).await;
     }
 
     /// Runs `task` on these threads.
-    pub(super) async fn run<T: Send + 'static>(
+    pub(in crate::node) async fn run<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, StartError> {

@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use rustix::process::{Resource, getrlimit};
 
 /// The least of the machine's memory, the limits of the process's control groups, and its resource limits.
-pub(super) fn usable_bytes() -> Option<u64> {
+pub(in crate::node) fn usable_bytes() -> Option<u64> {
     let limits =
         [Resource::As, Resource::Data].into_iter().filter_map(|resource| getrlimit(resource).current);
     limits.chain(system_limit(|path| fs::read_to_string(path).unwrap_or_default())).min()

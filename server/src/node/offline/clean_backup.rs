@@ -13,14 +13,14 @@ use tidemark_state_machine::{
 };
 use tidemark_storage::{BoundaryHash, Db};
 
-use super::{
-    StartError,
-    options::{SNAPSHOT_BLOCK_BYTES, engine},
-};
 use crate::{
     api::validate,
     config::{Config, limits::Limits},
     convert::erasure as convert,
+    node::{
+        StartError,
+        options::{SNAPSHOT_BLOCK_BYTES, engine},
+    },
     schemas::renames,
 };
 
@@ -50,13 +50,13 @@ pub enum CleanError {
 
 /// A backup in a temporary database, which is removed when this is dropped. All functions block on disk.
 pub struct UnpackedBackup {
-    pub(super) header: Header,
-    pub(super) db: Arc<dyn Db>,
+    pub(in crate::node) header: Header,
+    pub(in crate::node) db: Arc<dyn Db>,
     _directory: TempDir,
 }
 
 impl UnpackedBackup {
-    pub(super) fn empty(parent: &Path, config: &Config) -> Result<Self, CleanError> {
+    pub(in crate::node) fn empty(parent: &Path, config: &Config) -> Result<Self, CleanError> {
         let owner_only = std::os::unix::fs::PermissionsExt::from_mode(0o700);
         let directory = tempfile::Builder::new()
             .prefix("tidemark-unpacked-")
@@ -112,7 +112,7 @@ impl UnpackedBackup {
     }
 }
 
-pub(super) fn erase(
+pub(in crate::node) fn erase(
     db: &dyn Db,
     request: &v1::EraseRequest,
 ) -> Result<Option<v1::EraseResponse>, CleanError> {

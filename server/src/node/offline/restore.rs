@@ -7,13 +7,14 @@ use tidemark_raft::{
     error::StartError as GroupError,
 };
 
-use super::{
-    StartError,
-    founders::Founders,
-    options::{engine, segment_bytes},
-    raft_group::RAFT_GROUP,
+use crate::{
+    config::{Config, Engine},
+    node::{
+        StartError,
+        membership::{founders::Founders, raft_group::RAFT_GROUP},
+        options::{engine, segment_bytes},
+    },
 };
-use crate::config::{Config, Engine};
 
 /// Why a data directory was not made; what there was of it is removed.
 #[derive(Debug, thiserror::Error)]
@@ -43,7 +44,7 @@ pub fn restore<R: Read>(
     Ok(backup::restore(backup, &target(config)?, progress)?)
 }
 
-pub(super) fn target(config: &Config) -> Result<Target, RestoreError> {
+pub(in crate::node) fn target(config: &Config) -> Result<Target, RestoreError> {
     if config.engine == Engine::Memory {
         return Err(RestoreError::Memory);
     }

@@ -29,7 +29,7 @@ const ADMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Serves until the node stops. A connection that outlives the node must not keep its database open, so this holds the node's
 /// parts weakly.
-pub(super) async fn serve_metrics(
+pub(in crate::node) async fn serve_metrics(
     (metrics, api): (Weak<Metrics>, Weak<Api>),
     health: Health,
     listener: Listener,
@@ -66,18 +66,23 @@ pub(super) async fn serve_metrics(
     serve(router, listener, port, stop).await;
 }
 
-pub(super) async fn serve(router: axum::Router, listener: Listener, port: Port, stop: CancellationToken) {
+pub(in crate::node) async fn serve(
+    router: axum::Router,
+    listener: Listener,
+    port: Port,
+    stop: CancellationToken,
+) {
     let connections = Connections(port.entrance.accept(listener.incoming(), port.certificate).boxed());
     let served = axum::serve(connections, router.into_make_service_with_connect_info::<Peer>());
     // It ends only when it is told to.
     let _ = served.with_graceful_shutdown(stop.cancelled_owned()).await;
 }
 
-pub(super) fn asks_for_quorum(uri: &Uri) -> bool {
+pub(in crate::node) fn asks_for_quorum(uri: &Uri) -> bool {
     uri.query().is_some_and(|query| query.split('&').any(|key| key == "quorum"))
 }
 
-pub(super) fn probed(problem: Option<&str>) -> (StatusCode, String) {
+pub(in crate::node) fn probed(problem: Option<&str>) -> (StatusCode, String) {
     match problem {
         None => (StatusCode::OK, "ok\n".to_owned()),
         Some(problem) => (StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")),

@@ -8,7 +8,7 @@ use tidemark_raft::{
 };
 use tidemark_storage::EngineOptions;
 
-use super::{StartError, raft_group::RAFT_GROUP};
+use crate::node::{StartError, membership::raft_group::RAFT_GROUP};
 
 /// Reads everything in `dir` and changes nothing, whichever engine of this build the node has. Blocks on disk.
 ///

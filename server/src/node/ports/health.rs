@@ -15,7 +15,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// Holds no part of the node, so a connection may keep it after the node has stopped.
 #[derive(Clone)]
-pub(super) struct Health {
+pub(in crate::node) struct Health {
     readiness: watch::Receiver<Readiness>,
     report: watch::Receiver<Report>,
     lacks_indexes: watch::Receiver<bool>,
@@ -29,7 +29,7 @@ struct Report {
 }
 
 impl Health {
-    pub(super) fn watch(
+    pub(in crate::node) fn watch(
         raft: Handle,
         readiness: watch::Receiver<Readiness>,
         config: &Config,
@@ -44,12 +44,12 @@ impl Health {
         Self { readiness, report, lacks_indexes }
     }
 
-    pub(super) fn is_live(&self) -> bool {
+    pub(in crate::node) fn is_live(&self) -> bool {
         self.report.borrow().at.elapsed() <= SILENCE_MAX
     }
 
     /// Why the node is not ready. A missing quorum is no reason: it would take all nodes out of a load balancer.
-    pub(super) fn problem(&self) -> Option<&'static str> {
+    pub(in crate::node) fn problem(&self) -> Option<&'static str> {
         let (readiness, report) = (*self.readiness.borrow(), self.report.borrow());
         match readiness {
             Readiness::Stopping => Some("stopping"),
@@ -62,13 +62,13 @@ impl Health {
     }
 
     /// The same, if a missing quorum counts. A node may reach a leader that cannot call it, so only the leader's calls count.
-    pub(super) fn problem_with_quorum(&self) -> Option<&'static str> {
+    pub(in crate::node) fn problem_with_quorum(&self) -> Option<&'static str> {
         self.problem()
             .or_else(|| self.report.borrow().waits_for_quorum.then_some("no leader with a quorum calls"))
     }
 
     /// Returns when the answers may have changed.
-    pub(super) async fn changed(&mut self) {
+    pub(in crate::node) async fn changed(&mut self) {
         tokio::select! {
             Ok(()) = self.readiness.changed() => {}
             Ok(()) = self.report.changed() => {}
