@@ -24,6 +24,7 @@ use super::{
 use crate::{
     catalog::change,
     convert::{errors, write_result},
+    schemas::Passed,
     write_path::{SaveTrace, WriteAnswer, WriteRequest},
 };
 
@@ -126,7 +127,26 @@ impl Api {
         trace: &SaveTrace<'_>,
         deadline: Instant,
     ) -> Result<v1::WriteResult, ApiError> {
-        let (conditional, first) = (&save.conditional, save.first.as_deref());
+        self.check_writable(name, deadline).await?;
+        if !save.conditional.is_empty() {
+            Box::pin(self.check_later_conditions(name, &save.request, deadline)).await?;
+        }
+        self.attach_basis(save, deadline).await?;
+        self.fit_to_feature_level(save, trace, deadline).await;
+
+        let (conditional, indexes, first) =
+            (&*save.conditional, &*save.observation_indexes, save.first.as_deref());
+        let call = SaveCall { api: self, name, conditional, indexes, first, trace, deadline };
+        let attempt = |boundary: Arc<Boundary>| {
+            Arc::make_mut(&mut save.request).incarnation = boundary.revision();
+            call.attempt(boundary, Arc::clone(&save.request))
+        };
+        let answer = self.reads.with_boundary_in(&[BoundaryState::Active], name, deadline, attempt).await;
+        answer.map_err(|error| errors::with_boundary(errors::with_observation(error, indexes), name))
+    }
+
+    /// Waits until the node serves, and refuses the boundaries that only the cluster writes.
+    async fn check_writable(&self, name: &str, deadline: Instant) -> Result<(), ApiError> {
         let refusal = || ApiError::PermissionDenied { what: format!("writing to {name}") };
         if name == ADMIN_BOUNDARY {
             return Err(refusal());
@@ -135,24 +155,29 @@ impl Api {
         if name == AUDIT_BOUNDARY && Box::pin(self.access.is_audit(deadline)).await? {
             return Err(refusal());
         }
-        if !conditional.is_empty() {
-            Box::pin(self.check_later_conditions(name, &save.request, deadline)).await?;
+        Ok(())
+    }
+
+    /// Gives the conditions of an optimistic decision the view that they were read from.
+    async fn attach_basis(&self, save: &mut Save, deadline: Instant) -> Result<(), ApiError> {
+        let Some(mut basis) = save.basis.take() else { return Ok(()) };
+        if self.reads.token_mask().is_none() {
+            Box::pin(self.router.await_level(FEATURE_LEVEL_FAILOVER, deadline)).await?;
         }
-        if let Some(mut basis) = save.basis.take() {
-            if self.reads.token_mask().is_none() {
-                Box::pin(self.router.await_level(FEATURE_LEVEL_FAILOVER, deadline)).await?;
-            }
-            basis.edition ^= self.reads.token_mask().ok_or(ApiError::Recovering)?;
-            let context = &mut Arc::make_mut(&mut save.request).context;
-            *context = context.take().map(|context| context.with_basis(Some(Basis::from_record(*basis))));
-        }
+        basis.edition ^= self.reads.token_mask().ok_or(ApiError::Recovering)?;
+        let context = &mut Arc::make_mut(&mut save.request).context;
+        *context = context.take().map(|context| context.with_basis(Some(Basis::from_record(*basis))));
+        Ok(())
+    }
+
+    /// Keeps the alias, the trace and the fingerprint of a save only if all members know them. None is a reason to refuse it.
+    async fn fit_to_feature_level(&self, save: &mut Save, trace: &SaveTrace<'_>, deadline: Instant) {
         if save.request.has_alias()
             && self.raft.progress().borrow().feature_level < FEATURE_LEVEL_ALIASES
             && let Some(tracking) = &mut Arc::make_mut(&mut save.request).tracking
         {
             tracking.alias = None;
         }
-        // A trace is no reason to refuse an event.
         if let Some(context) = trace.context()
             && self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_TRACES
         {
@@ -164,59 +189,102 @@ impl Api {
         {
             fingerprint.mark(&mut idempotency.request_digest);
         }
-        let indexes = &save.observation_indexes;
-        let submit = |boundary: Arc<Boundary>| {
-            Arc::make_mut(&mut save.request).incarnation = boundary.revision();
-            let mut request = Arc::clone(&save.request);
-            let suspect = self.reads.first_suspect(name, observed_positions(&request));
-            async move {
-                if let Some(position) = suspect {
-                    Box::pin(self.reads.check_survived(name, position, deadline)).await?;
-                }
-                if let Some(first) = first
-                    && let Some(outcome) = Box::pin(self.saved_at_first(name, *first)).await?
-                {
-                    return write_result(outcome, name, conditional);
-                }
-                let passed = match self.validator.pass_quickly(&boundary, &request) {
-                    Some(passed) => passed,
-                    None => {
-                        match Box::pin(self.judge(&boundary, Arc::clone(&request), indexes.clone(), deadline))
-                            .await?
-                        {
-                            Ok(passed) => passed,
-                            Err(first) => return write_result(first, name, conditional),
-                        }
-                    }
-                };
-                if let Some(guarded) = passed.guarded(&request).map(Arc::new) {
-                    request = guarded;
-                    Box::pin(self.keep_indexes_renamed(&boundary, deadline)).await;
-                }
-                let written = match self
-                    .router
-                    .submit_traced(WriteRequest::Append(request), Some(trace), deadline)
-                    .await
-                {
-                    Ok(WriteAnswer::Append(outcome)) => {
-                        if matches!(outcome, AppendOutcome::Written(_)) {
-                            self.validator.report(&boundary, &passed);
-                        }
-                        write_result(outcome, name, conditional)
-                    }
-                    Ok(WriteAnswer::Refused(error)) | Err(error) => Err(error),
-                    Ok(_) => Err(ApiError::Internal { what: "match a response to an append".to_owned() }),
-                };
-                written.map_err(|error| self.blame_rename(error, &passed, indexes))
-            }
-        };
-        let answer = self.reads.with_boundary_in(&[BoundaryState::Active], name, deadline, submit).await;
-        answer.map_err(|error| {
-            errors::with_boundary(errors::with_observation(error, &save.observation_indexes), name)
-        })
     }
 
     pub(super) fn new_event_id(&self) -> String {
         change::new_event_id(&self.environment)
+    }
+}
+
+/// The part of a save that all its attempts share. A save is attempted again if its boundary has changed meanwhile.
+struct SaveCall<'a> {
+    api: &'a Api,
+    name: &'a str,
+    conditional: &'a [usize],
+    indexes: &'a [u32],
+    first: Option<&'a FirstIdempotency>,
+    trace: &'a SaveTrace<'a>,
+    deadline: Instant,
+}
+
+impl SaveCall<'_> {
+    async fn attempt(
+        &self,
+        boundary: Arc<Boundary>,
+        mut request: Arc<AppendRequest>,
+    ) -> Result<v1::WriteResult, ApiError> {
+        self.check_history(&request).await?;
+        if let Some(first) = self.first
+            && let Some(earlier) = Box::pin(self.api.saved_at_first(self.name, *first)).await?
+        {
+            return self.response(earlier);
+        }
+        let passed = match self.check_schemas(&boundary, &request).await? {
+            Ok(passed) => passed,
+            Err(earlier) => return self.response(earlier),
+        };
+        self.guard_renames(&boundary, &passed, &mut request).await;
+        let written = self.submit(&boundary, &passed, request).await;
+        written.map_err(|error| self.api.blame_rename(error, &passed, self.indexes))
+    }
+
+    /// Refuses a condition on a position that a recovery has lost.
+    async fn check_history(&self, request: &AppendRequest) -> Result<(), ApiError> {
+        let reads = &self.api.reads;
+        let Some(position) = reads.first_suspect(self.name, observed_positions(request)) else {
+            return Ok(());
+        };
+        Box::pin(reads.check_survived(self.name, position, self.deadline)).await
+    }
+
+    /// The inner error is the outcome of an earlier save with the same key, which the schemas of its time let pass.
+    async fn check_schemas(
+        &self,
+        boundary: &Boundary,
+        request: &Arc<AppendRequest>,
+    ) -> Result<Result<Passed, AppendOutcome>, ApiError> {
+        if let Some(passed) = self.api.validator.pass_quickly(boundary, request) {
+            return Ok(Ok(passed));
+        }
+        Box::pin(self.api.judge(boundary, Arc::clone(request), self.indexes.to_vec(), self.deadline)).await
+    }
+
+    /// Adds conditions on the other names of renamed types and fields.
+    async fn guard_renames(
+        &self,
+        boundary: &Arc<Boundary>,
+        passed: &Passed,
+        request: &mut Arc<AppendRequest>,
+    ) {
+        let Some(guarded) = passed.guarded(request).map(Arc::new) else { return };
+        *request = guarded;
+        Box::pin(self.api.keep_indexes_renamed(boundary, self.deadline)).await;
+    }
+
+    async fn submit(
+        &self,
+        boundary: &Boundary,
+        passed: &Passed,
+        request: Arc<AppendRequest>,
+    ) -> Result<v1::WriteResult, ApiError> {
+        match self
+            .api
+            .router
+            .submit_traced(WriteRequest::Append(request), Some(self.trace), self.deadline)
+            .await?
+        {
+            WriteAnswer::Append(outcome) => {
+                if matches!(outcome, AppendOutcome::Written(_)) {
+                    self.api.validator.report(boundary, passed);
+                }
+                self.response(outcome)
+            }
+            WriteAnswer::Refused(error) => Err(error),
+            _ => Err(ApiError::Internal { what: "match a response to an append".to_owned() }),
+        }
+    }
+
+    fn response(&self, outcome: AppendOutcome) -> Result<v1::WriteResult, ApiError> {
+        write_result(outcome, self.name, self.conditional)
     }
 }
