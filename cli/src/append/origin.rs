@@ -8,14 +8,13 @@ use std::io::Read;
 
 use futures::future::try_join_all;
 use itertools::Itertools;
-use serde::de::IgnoredAny;
 use tidemark_proto::v1::Tracking;
 
 use super::{
     ImportOptions, Input,
     destination::{Destination, patiently},
     identity::{Chain, digest_of},
-    input::{BYTE_ORDER_MARK, Mapping},
+    input::{BYTE_ORDER_MARK, Mapping, list_in},
 };
 use crate::exit::CliError;
 
@@ -74,18 +73,6 @@ pub async fn look_up(
         earlier.get_or_insert(Earlier::OtherType);
     }
     Ok((own_mark, earlier))
-}
-
-/// The first list of objects under the last name of `path`, as far as `text` has it.
-fn list_in<'a>(text: &'a [u8], path: &str) -> Option<&'a [u8]> {
-    let name = format!("{}\"", path.rsplit('.').next()?);
-    let is_name = |part: &[u8]| b"\".".contains(&part[0]) && part[1..] == *name.as_bytes();
-    text.windows(name.len() + 1).positions(is_name).find_map(|at| {
-        let value = text[at + name.len() + 1..].trim_ascii_start().strip_prefix(b":")?.trim_ascii_start();
-        value.strip_prefix(b"[")?.trim_ascii_start().strip_prefix(b"{")?;
-        let mut values = serde_json::Deserializer::from_slice(value).into_iter::<IgnoredAny>();
-        Some(if values.next()?.is_ok() { &value[..values.byte_offset()] } else { value })
-    })
 }
 
 /// One for each line, because the file may have been shorter.

@@ -164,6 +164,26 @@ async fn the_fields_around_a_grown_list_do_not_hide_other_flags() {
     }
 }
 
+/// The mark was that of the first list with the same last name, so a change of that list hid other flags.
+#[tokio::test]
+async fn a_list_of_the_same_name_does_not_hide_other_flags() {
+    let cluster = FakeCluster::default();
+    let import = async |draft: u32, flags: &str| {
+        let file =
+            json!({"drafts": {"items": [{"n": draft}]}, "paid": {"items": [{"n": "$1"}, {"n": "$2"}]}});
+        import_as(
+            false,
+            &cluster,
+            file.to_string().as_bytes(),
+            &format!("--list=paid.items --type=T {flags}"),
+        )
+        .await
+    };
+    import(1, "--number=n").await.unwrap();
+    assert!(import(2, "").await.unwrap_err().contains("with other flags"));
+    assert_eq!(cluster.events().len(), 2);
+}
+
 #[tokio::test]
 async fn times_that_an_earlier_release_has_skipped_do_not_make_a_new_import() {
     let (text, flags) =
