@@ -14,14 +14,13 @@ use tidemark_proto::{
     v1::{Boundary, BoundaryDefinition, BoundaryState, GetBoundaryResponse, Hold, Position, SchemaMode},
 };
 use tidemark_server::config::most_similar;
-use tidemark_state_machine::boundary::NAME_BYTES_MAX;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     access::quota,
     api::Api,
     arguments::{invocation::Invocation, position::shown, time::parse_duration},
-    exit::CliError,
+    exit::{CliError, advice::valid_name},
     explain::HINT_TIMEOUT,
     output::{Form, Output, Table, counted, duration_ms, grouped, note, waiting},
     retention::{self, ChangeArgs, RetentionArgs},
@@ -237,13 +236,6 @@ async fn create(api: &dyn Api, args: CreateArgs, output: Output) -> Result<(), C
     }
 }
 
-/// The nearest name that a boundary or an index may have.
-pub fn valid_name(name: &str) -> String {
-    let underscore = (!name.starts_with(|first: char| !first.is_ascii_digit())).then_some('_');
-    let rest = name.chars().map(|character| if character.is_ascii_alphanumeric() { character } else { '_' });
-    underscore.into_iter().chain(rest).take(NAME_BYTES_MAX).collect()
-}
-
 /// Creates a boundary and waits until it is active.
 ///
 /// # Errors
@@ -348,8 +340,9 @@ pub async fn with_nearest_name(error: CliError, invocation: &Invocation) -> CliE
     let boundary = match (&error, error.of_api()) {
         (_, Some(ApiError::BoundaryUnknown { boundary })) => boundary,
         // `restore` has the same error about its file.
-        (CliError::Export { boundary, source: PartsError::NoBoundary(_) }, _)
-            if invocation.path == "export" =>
+        (CliError::Export { boundary, source }, _)
+            if invocation.path == "export"
+                && matches!(source.downcast_ref(), Some(PartsError::NoBoundary(_))) =>
         {
             boundary
         }

@@ -16,8 +16,7 @@ use crate::{
         consistency::Consistency,
         query::{QueryArgs, criterion_text, observed_text},
     },
-    exit::CliError,
-    index::create_command,
+    exit::{CliError, advice::create_command},
     output::{Form, Output, Table, Tone, grouped, note},
 };
 

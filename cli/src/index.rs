@@ -6,7 +6,6 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::{
-    query_text::name_text,
     text::index::{FieldText, condition_text, fields_text, type_name},
     v1::{Index, IndexDefinition, IndexField, IndexState, ListIndexesRequest},
 };
@@ -14,8 +13,7 @@ use tokio::time::sleep;
 
 use crate::{
     arguments::query::QueryText,
-    boundary::valid_name,
-    exit::CliError,
+    exit::{CliError, advice::create_command},
     output::{self, Form, Output, Table, counted, grouped},
 };
 
@@ -173,18 +171,6 @@ fn scanned(index: &Index) -> Option<u64> {
     (index.state() == IndexState::Building).then_some(index.events_scanned)
 }
 
-/// The command that creates an index on `fields`.
-pub fn create_command(boundary: &str, fields: &[String]) -> String {
-    let names = fields.iter().map(|key| {
-        let name = name_text(key);
-        // After a colon of a bare name, `--field` expects a type.
-        let name = if name == *key && key.contains(':') { format!("\"{key}\"") } else { name };
-        format!(" --field {}", shlex::try_quote(&name).unwrap_or_default())
-    });
-    let index = valid_name(&format!("by_{}", fields.join("_")));
-    format!("tidemark index create --boundary {boundary} {index}{}", names.collect::<String>())
-}
-
 fn state_text(index: &Index) -> String {
     match index.state() {
         IndexState::Ready => "ready".to_owned(),
@@ -217,17 +203,6 @@ mod tests {
     use tidemark_proto::v1::ConditionCombinator;
 
     use super::*;
-
-    #[test]
-    fn an_advised_index_can_be_typed_as_it_is_printed() {
-        let keys = ["sku", "a b", "a:b", "__eventId", "$(x)"].map(str::to_owned);
-        let words = shlex::split(&create_command("shop", &keys)).unwrap();
-        let fields = words
-            .windows(2)
-            .filter(|pair| pair[0] == "--field")
-            .map(|pair| pair[1].parse::<FieldText>().unwrap().key);
-        assert_eq!(fields.collect::<Vec<_>>(), keys);
-    }
 
     #[test]
     fn a_condition_is_shown_as_it_was_written() {

@@ -181,7 +181,7 @@ fn event(args: &PutArgs) -> Result<EventToSave, CliError> {
             draft.set(section, &field.name, &field.json(section));
         }
     }
-    draft.finish().map_err(|reason| CliError::Line { place: "the event".to_owned(), reason })
+    draft.finish().map_err(|reason| CliError::Line { place: "the event".to_owned(), reason: reason.into() })
 }
 
 #[cfg(test)]

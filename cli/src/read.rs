@@ -24,9 +24,8 @@ use crate::{
         query::{QueryArgs, QueryText, observed_text},
         time_span::TimeSpan,
     },
-    exit::CliError,
+    exit::{CliError, advice::create_command},
     explain::{note_slip, note_unseen},
-    index::create_command,
     output::{
         Form, Output, Table,
         event_lines::{date, ndjson, payload},

@@ -7,10 +7,10 @@ use tidemark_server::{api::validate, config::limits::Limits};
 use tidemark_state_machine::outcome::DELAY_MS_MAX;
 
 use super::{
-    Entries, ImportOptions, Input, Invalid, LineError,
+    Entries, ImportOptions, Input, Invalid,
     destination::{Destination, patiently},
     entries::{Entry, MAX_BATCH_BYTES},
-    input::{Doubt, Purpose},
+    input::{Doubt, Doubts, Purpose},
     origin::{self, Earlier},
     plan::Planner,
 };
@@ -77,7 +77,7 @@ impl Check<'_> {
                 lines > 0 && lines > self.imported_lines(input, usize::MAX).await?;
         }
         let scanned = self.scan(input).await;
-        let Err(CliError::Line { reason: LineError::Doubtful(doubts), .. }) = &scanned else {
+        let Some(doubts) = scanned.as_ref().err().and_then(Doubts::of) else {
             return scanned;
         };
         input.imported_lines = self.imported_lines(input, usize::MAX).await?;

@@ -177,14 +177,17 @@ impl<'a> Reader<'a> {
             Err(reason) if self.invalid == Invalid::Skip && !reason.is_ambiguous() => {
                 chunk.invalid.add(|| format!("{}: {reason}", self.place(line)))
             }
-            Err(reason) => return Err(CliError::Line { place: self.place(line), reason }),
+            Err(reason) => return Err(CliError::Line { place: self.place(line), reason: reason.into() }),
         }
         Ok(())
     }
 
     fn raise_doubts(&mut self) -> Result<(), CliError> {
         let Some(&(line, _)) = self.doubts.0.first() else { return Ok(()) };
-        Err(CliError::Line { place: self.place(line), reason: std::mem::take(&mut self.doubts).into() })
+        Err(CliError::Line {
+            place: self.place(line),
+            reason: LineError::Doubtful(std::mem::take(&mut self.doubts)).into(),
+        })
     }
 
     fn entry(&mut self, event: EventToSave, line: u64, prefix: Option<Prefix>) -> Result<Entry, LineError> {

@@ -49,12 +49,11 @@ pub use entries::{Entries, Invalid};
 pub use identity::Scope;
 pub use import::{ImportOptions, Observer, Order, import};
 pub use input::{
-    Input, LineError, Source,
+    Input, Source,
     line::{Draft, Section, attribute_value, parse_attribute, string},
     prefix,
 };
 pub use plan::Batch;
-pub use progress::Mismatch;
 pub use tally::Tally;
 
 /// How often the progress file is written at most: each write is a sync.
@@ -292,7 +291,7 @@ fn way_on(args: &AppendArgs, scope: &Scope, error: &CliError) -> String {
         CliError::EventRefused { .. } if args.unordered => {
             "later batches may be stored too, and a change of the input would write them again; "
         }
-        CliError::Line { reason: LineError::Doubtful(_), .. } => {
+        _ if input::Doubts::of(error).is_some() => {
             "any flag but --mixed may now write them again, so give that or correct the later lines; then "
         }
         CliError::Line { .. } | CliError::EventRefused { .. } | CliError::Refused(_) => {
@@ -356,7 +355,7 @@ fn resume_point(args: &AppendArgs, file: Option<&std::path::Path>) -> Result<u64
     let prefix = prefix(&args.input(), progress.lines)?;
     progress
         .check(&args.boundary, &source_name(args), args.batch.get(), prefix)
-        .map_err(|mismatch| CliError::Progress { path: file.to_owned(), mismatch })?;
+        .map_err(|mismatch| CliError::Progress { path: file.to_owned(), mismatch: mismatch.into() })?;
     Ok(progress.lines)
 }
 

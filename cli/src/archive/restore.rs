@@ -37,7 +37,7 @@ pub struct PointArgs {
     /// The state just before the event at this position was appended.
     #[arg(long, help_heading = HEADING, value_name = "POSITION", conflicts_with = "until")]
     before: Option<PositionText>,
-    /// The state that the restore of another founder has printed.
+    /// The state that the restore of another initial member has printed.
     #[arg(long, help_heading = HEADING, value_name = "TOKEN", conflicts_with_all = ["until", "before", "timeline"])]
     point: Option<String>,
     /// An abandoned timeline [default: the newest].

@@ -136,7 +136,7 @@ fn gone(node_id: u64, successor_id: Option<u64>, advice: &str, output: Output) -
         return output.json(&json!({ "removed": node_id, "successor_id": successor_id }));
     }
     let instead = successor_id.map(|successor| format!(", and node {successor} has its place"));
-    output.line(format!("node {node_id} is no member any more{}; {advice}", instead.unwrap_or_default()))
+    output.line(format!("node {node_id} is no longer a member{}; {advice}", instead.unwrap_or_default()))
 }
 
 /// What to do with the machine of a member that leaves. After a rejoin, its data directory belongs to another member.

@@ -23,8 +23,7 @@ use tidemark_proto::v1::{
 
 use crate::{
     archive,
-    exit::CliError,
-    index::create_command,
+    exit::{CliError, advice::create_command},
     output::{Form, Output, Table, Tone, bytes, duration_ms, grouped, show_operations, waiting},
     retention,
 };

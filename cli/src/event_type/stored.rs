@@ -182,7 +182,7 @@ pub async fn check(client: &Client, args: CheckArgs, output: Output) -> Result<(
     };
     if schemas.is_empty() {
         return Err(CliError::Refused("found no schemas to check with".to_owned())
-            .advise("`tidemark type infer` writes a start"));
+            .advise("`tidemark type infer` drafts one"));
     }
     let empty = if is_strict { Schemas::strict } else { Schemas::default };
     let (mut accepted, mut all, mut types) = (empty(), empty(), BTreeMap::new());

@@ -130,7 +130,8 @@ pub(super) async fn read_backup<T: Send + 'static>(
 
 /// Writes what arrives. Without the end of the boundary nothing is left at `to`.
 fn write(backup: Reader<ChannelReader>, boundary: &str, to: Option<&Path>) -> Result<Exported, CliError> {
-    let unusable = |source| CliError::Export { boundary: boundary.to_owned(), source };
+    let unusable =
+        |error: parts::Error| CliError::Export { boundary: boundary.to_owned(), source: error.into() };
     let mut target = Target::open(to)?;
     let (mut exported, mut failed) = (None, None);
     let visited = parts::visit(backup, boundary, |part, _| {

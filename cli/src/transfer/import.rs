@@ -25,7 +25,7 @@ use tokio::{
 
 use super::{
     Head, Part,
-    line::{Decoder, LINE_BYTES_MAX},
+    line::{Decoder, LINE_BYTES_MAX, LineError},
     parts,
     upload::Upload,
 };
@@ -105,13 +105,14 @@ pub(crate) fn read_lines(source: &Source, mut take: impl FnMut(Part) -> bool) ->
         line.clear();
         number += 1;
         let place = || format!("{}:{number}", source.label());
+        let invalid = |reason: LineError| CliError::ExportLine { place: place(), reason: reason.into() };
         let read = reader.by_ref().take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut line);
         let failed = |source| CliError::File { what: "read", path: place().into(), source };
         if read.map_err(failed)? == 0 {
-            return decoder.finish().map_err(|reason| CliError::ExportLine { place: place(), reason });
+            return decoder.finish().map_err(invalid);
         }
         let complete = decoder.next(&line);
-        for part in complete.map_err(|reason| CliError::ExportLine { place: place(), reason })? {
+        for part in complete.map_err(invalid)? {
             if !take(part) {
                 return Ok(());
             }
@@ -130,7 +131,7 @@ fn read_backup(path: &Path, boundary: &str, parts: &Parts) -> Result<(), CliErro
     visited.map_err(|error| match error {
         parts::Error::Read(source) => unusable(source),
         error @ parts::Error::NoBoundary(_) => {
-            CliError::Export { boundary: boundary.to_owned(), source: error }
+            CliError::Export { boundary: boundary.to_owned(), source: error.into() }
         }
     })
 }

@@ -19,7 +19,7 @@ pub(crate) mod orisun;
 mod parts;
 mod upload;
 
-pub use self::{line::LineError, parts::Error as PartsError};
+pub use self::parts::Error as PartsError;
 
 use bytes::Bytes;
 use tidemark_proto::v1;

@@ -1,4 +1,5 @@
-//! The top-level modules of the server import only modules below them, and apply is the top of the state machine.
+//! The top-level modules of the server import only modules below them, apply is the top of the state machine, and errors are the
+//! bottom of the command line.
 
 use std::{
     collections::BTreeSet,
@@ -114,6 +115,17 @@ fn only_chunk_imports_apply() {
     let mut imports = imports_under(&source, 0);
     imports.retain(|(path, other)| other == "apply" && !path.starts_with(source.join("apply")));
     assert_eq!(imports, [(source.join("chunk.rs"), "apply".to_owned())]);
+}
+
+#[test]
+fn errors_and_output_of_the_command_line_import_no_command() {
+    let source = Path::new(SOURCE).join("../../cli/src");
+    let imports = |path: &str| {
+        BTreeSet::from_iter(imports_under(&source.join(path), 1).into_iter().map(|(_, other)| other))
+    };
+    assert_eq!(Vec::from_iter(imports("output")), ["exit"]);
+    assert_eq!(Vec::from_iter(imports("exit")), ["api"]);
+    assert!(imports("api.rs").is_empty());
 }
 
 #[test]

@@ -10,13 +10,8 @@ const LINES_MAX: usize = 600;
 const FILES_MAX: usize = 25;
 
 /// These may not grow. Do not add to the list.
-const LARGE_FOLDERS: [(&str, usize); 5] = [
-    ("cli/src", 30),
-    ("client/src", 37),
-    ("raft/src", 26),
-    ("server/src/node", 27),
-    ("state-machine/tests/suite", 26),
-];
+const LARGE_FOLDERS: [(&str, usize); 4] =
+    [("cli/src", 29), ("client/src", 37), ("raft/src", 26), ("state-machine/tests/suite", 26)];
 
 const LEFT_OUT: [&str; 3] = ["target", "generated", "node_modules"];
 

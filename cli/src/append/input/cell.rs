@@ -49,7 +49,7 @@ pub enum Ambiguity {
     )]
     Percent,
     #[error(
-        "has another unit than the values before it, and --number drops units: move them to a column of their own"
+        "has a different unit from the values before it, and --number drops units: move them to a column of their own"
     )]
     Unit,
 }

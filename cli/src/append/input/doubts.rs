@@ -4,7 +4,8 @@
 
 use std::{collections::BTreeMap, fmt, mem::discriminant};
 
-use super::{conversions::ValueArgs, suspicions::conversion_flag};
+use super::{LineError, conversions::ValueArgs, suspicions::conversion_flag};
+use crate::exit::CliError;
 
 /// How a value was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +103,13 @@ pub enum Doubt {
 pub struct Doubts(pub Vec<(u64, Doubt)>);
 
 impl Doubts {
+    /// The doubts that have stopped an import with `error`.
+    pub fn of(error: &CliError) -> Option<&Self> {
+        let CliError::Line { reason, .. } = error else { return None };
+        let LineError::Doubtful(doubts) = reason.downcast_ref()? else { return None };
+        Some(doubts)
+    }
+
     /// Says whether it is a new one.
     pub fn add(&mut self, line: u64, doubt: Doubt) -> bool {
         // `Readings` reports each column only once.

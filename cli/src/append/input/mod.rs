@@ -29,7 +29,7 @@ pub use self::{
     conversions::{Conversions, ValueArgs},
     csv::{CsvArgs, CsvError},
     doubts::{Doubt, Doubts},
-    json::{Prefix, prefix},
+    json::{Prefix, list_in, prefix},
     line::LineError,
     mapping::Mapping,
     source::Source,
@@ -150,6 +150,6 @@ impl Unreadable {
     }
 
     fn of(self, source: &Source) -> CliError {
-        CliError::Line { place: format!("{}:{}", source.label(), self.line), reason: self.reason }
+        CliError::Line { place: format!("{}:{}", source.label(), self.line), reason: self.reason.into() }
     }
 }

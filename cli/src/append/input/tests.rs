@@ -272,8 +272,8 @@ fn input_that_does_not_fit_the_flags_says_what_to_give() {
         ("[null,{}]", "--type=T", "--skip-invalid"),
         ("Sales,\na,b\n1,2", "--csv --type=T", "--header-line"),
         ("a\n1", "--csv --type=T --header-line=9", "ends before its header"),
-        ("n\n1\n$2\n3\n€4", "--csv --type=T --number=n", "\"€4\" has another unit"),
-        ("n\n5%\n0.5", "--csv --type=T --number=n --percent=points", "0.5 has another unit"),
+        ("n\n1\n$2\n3\n€4", "--csv --type=T --number=n", "\"€4\" has a different unit"),
+        ("n\n5%\n0.5", "--csv --type=T --number=n --percent=points", "0.5 has a different unit"),
     ] {
         let error = outcome(text, line).unwrap_err();
         assert!(error.contains(expected), "{text}: {error}");

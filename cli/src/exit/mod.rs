@@ -1,4 +1,6 @@
-//! The errors and exit codes of the command.
+//! The errors and exit codes of the command. Every command uses them, so they name none.
+
+pub mod advice;
 
 use std::{
     path::{Path, PathBuf},
@@ -10,7 +12,7 @@ use tidemark_local_cluster::ProcessError;
 use tidemark_proto::{ApiError, text::invisible::for_terminal};
 use tidemark_server::{certificate_authority::CertificateError, config::ConfigError, node::RestoreError};
 
-use crate::{api::is_unavailable_or_unknown, boundary::valid_name, index::create_command};
+use crate::api::is_unavailable_or_unknown;
 
 /// How long a server that has failed waits for a stalled standard error to take the reason.
 const REASON_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
@@ -26,6 +28,9 @@ Exit codes:
     4  fault: the server stopped because of its disk or its data; its log says more
        (also: a task of the server has failed, or it could start no thread)
   130  interrupted";
+
+/// An error of a type that belongs to one command.
+pub type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why a command did not do what it was asked for.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +67,7 @@ pub enum CliError {
         /// `file:line`.
         place: String,
         /// What is wrong with it.
-        reason: super::append::LineError,
+        reason: Cause,
     },
     /// The server refused an event of the input.
     #[error("{place}: {source}")]
@@ -112,7 +117,7 @@ pub enum CliError {
         /// The file.
         path: PathBuf,
         /// What does not fit.
-        mismatch: super::append::Mismatch,
+        mismatch: Cause,
     },
     /// A child process could not be run.
     #[error(transparent)]
@@ -133,7 +138,7 @@ pub enum CliError {
         boundary: String,
         /// The cause.
         #[source]
-        source: super::transfer::PartsError,
+        source: Cause,
     },
     /// A line of an exported boundary cannot be used.
     #[error("{place}: {reason}")]
@@ -141,7 +146,7 @@ pub enum CliError {
         /// `file:line`.
         place: String,
         /// What is wrong with it.
-        reason: super::transfer::LineError,
+        reason: Cause,
     },
     /// Another process writes the same backup.
     #[error("{} is being written by another process", .0.display())]
@@ -182,10 +187,10 @@ pub enum CliError {
     CheckFailed(&'static str),
     /// The server could not start.
     #[error("the server cannot start: {0}")]
-    Start(#[source] Box<dyn std::error::Error + Send + Sync>),
+    Start(#[source] Cause),
     /// A node could not be made a cluster of its own.
     #[error("cannot make a new cluster of the node: {0}")]
-    ForceNew(#[source] Box<dyn std::error::Error + Send + Sync>),
+    ForceNew(#[source] Cause),
     /// The server stopped because of a fault.
     #[error("the server stopped because of a fault: {0}")]
     Fault(String),
@@ -230,41 +235,6 @@ impl CliError {
             }
             _ => None,
         }
-    }
-
-    /// Adds the command that helps, where the server's message can only name the cause.
-    #[must_use]
-    pub fn with_command(self, boundary: Option<&str>) -> Self {
-        let Some(error) = self.of_api() else { return self };
-        let advice = match (error, boundary) {
-            (ApiError::BoundaryUnknown { boundary }, _) => {
-                format!("run: tidemark boundary create {}", valid_name(boundary))
-            }
-            (ApiError::Transport { message, .. }, _) if message.contains("takes TLS only") => {
-                return Self::Refused("the node takes TLS only: give the authority of its certificate with --ca, or put https:// before its address".to_owned());
-            }
-            (ApiError::InvalidRequest { field, why }, _) if field == "confirm" => return Self::Refused(format!("{why} with --yes")),
-            (ApiError::InvalidRequest { field, why }, _) if field == "archive" => return Self::Refused(why.clone()),
-            (ApiError::Unauthenticated { why }, _) if !why.contains("token file") => {
-                "give --token-file (a node's admin.token is in its data directory), or run: tidemark login USER".to_owned()
-            }
-            (ApiError::PermissionDenied { what }, _) if what.contains(" without the ") => {
-                "`tidemark whoami` shows the caller's grants, and an administrator adds one with `tidemark user change`".to_owned()
-            }
-            (ApiError::ContextConflict { .. }, Some(boundary)) => {
-                format!(
-                    "nothing was written: decide again after tidemark read {boundary} QUERY --context"
-                )
-            }
-            (error, Some(boundary)) if error.unfinished_index().is_some() => {
-                format!("tidemark index list {boundary} shows the progress")
-            }
-            (ApiError::ScanBudgetExceeded { fields, .. }, Some(boundary)) if !fields.is_empty() => {
-                create_command(boundary, fields)
-            }
-            _ => return self,
-        };
-        self.advise(advice)
     }
 
     /// The exit code, as [`EXIT_CODES`] documents it.
