@@ -69,7 +69,7 @@ macro_rules! plain {
 macro_rules! finite {
     ($($method:ident($float:ty))*) => {
         $(fn $method(self, number: $float) -> Result<S::Ok, S::Error> {
-            if number.is_finite() { self.0.$method(number) } else { Err(S::Error::custom(format!("{number} is no number in JSON"))) }
+            if number.is_finite() { self.0.$method(number) } else { Err(S::Error::custom(format!("{number} is not a valid JSON number"))) }
         })*
     };
 }
@@ -260,7 +260,7 @@ mod tests {
         assert!(EventToSave::json("Measured", &data(0.5)).is_ok());
         for number in [f32::NAN, f32::NEG_INFINITY] {
             let error = EventToSave::json("Measured", &data(number)).unwrap_err();
-            assert_eq!(error.to_string(), format!("{number} is no number in JSON"));
+            assert_eq!(error.to_string(), format!("{number} is not a valid JSON number"));
         }
     }
 

@@ -43,7 +43,7 @@ func (m Model[S]) StateAsOfWritten(ctx context.Context, client *Client, boundary
 func (c *Client) endOf(ctx context.Context, boundary string, written Written) (Position, error) {
 	first, last := Start, written.Position
 	if _, err := fmt.Sscanf(written.WriteID, "%16x%16x%16x", new(uint64), &first.Commit, &first.Prepare); err != nil {
-		return Nothing, invalidf("%q is no write id: give the result of a save", written.WriteID)
+		return Nothing, invalidf("%q is not a write id: give the result of a save", written.WriteID)
 	}
 	for _, at := range []Position{last, first} {
 		if slices.Contains(written.Handles, uint64(at.Prepare)) {

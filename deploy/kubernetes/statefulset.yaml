@@ -6,7 +6,7 @@ spec:
   serviceName: tidemark-peers
   replicas: 3
   ordinals: { start: 1 }
-  # The founders wait for each other.
+  # The initial members wait for each other.
   podManagementPolicy: Parallel
   # Kubernetes' own rolling update stops a pod although another one is down. restart-pods.sh asks the disruption budget.
   updateStrategy: { type: OnDelete, rollingUpdate: null }

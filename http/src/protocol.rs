@@ -79,7 +79,7 @@ impl Protocol {
                 )));
             }
             (CONNECT_JSON | CONNECT_PROTO, false) => {
-                return Err(unsupported(format!("must be {JSON} or {PROTO}: this method is no stream")));
+                return Err(unsupported(format!("must be {JSON} or {PROTO}: this method does not stream")));
             }
             (GRPC | "application/grpc+proto", _) => {
                 return Err(unsupported("names gRPC, which needs HTTP/2"));
@@ -90,7 +90,7 @@ impl Protocol {
         };
         let mut charsets = content_type.split(';').filter_map(|part| part.trim().strip_prefix("charset="));
         if charsets.any(|charset| !matches!(charset.trim_matches('"'), "utf-8" | "utf8")) {
-            return Err(unsupported("names another charset than utf-8: send the body in UTF-8"));
+            return Err(unsupported("names a charset other than utf-8: send the body in UTF-8"));
         }
         Ok(protocol)
     }

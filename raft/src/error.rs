@@ -203,7 +203,7 @@ pub enum ChangeError {
     LastVoter(NodeId),
     /// The voters that would be left could not elect a leader.
     #[error(
-        "of the {voters} voters that would be left {answering} respond, which is no majority: nothing could be written \
+        "of the {voters} voters that would be left {answering} respond, which is not a majority: nothing could be written \
          any more; bring one back, or add one, first"
     )]
     NoMajority {

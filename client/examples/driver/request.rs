@@ -226,7 +226,7 @@ impl TryFrom<String> for Position {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        parse_observed(&text).map(Self).ok_or(format!("{text} is no position"))
+        parse_observed(&text).map(Self).ok_or(format!("{text} is not a position"))
     }
 }
 

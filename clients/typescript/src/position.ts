@@ -13,7 +13,7 @@ export class Position {
   static parse(text: string): Position {
     if (text.trim().toLowerCase() === "none") return NOTHING;
     const [, commit, prepare] = /^(-?\d{1,19})\/(-?\d{1,19})$/.exec(text.trim()) ?? [];
-    if (!commit || !prepare) throw new TypeError(`"${text}" is no position: write it like 13/42, or none`);
+    if (!commit || !prepare) throw new TypeError(`"${text}" is not a position: write it like 13/42, or none`);
     return new Position(BigInt(commit), BigInt(prepare));
   }
 
@@ -62,7 +62,7 @@ export function positionOf(message: v1.Position | undefined): Position {
 export function positionMessage(position: Position | undefined): v1.Position | undefined {
   if (position === undefined) return undefined;
   if (!(position instanceof Position)) {
-    throw new TypeError(`${String(position)} is no Position: Position.parse() reads one from a string`);
+    throw new TypeError(`${String(position)} is not a Position: Position.parse() reads one from a string`);
   }
   return { $typeName: "tidemark.v1.Position", commitPosition: position.commit, preparePosition: position.prepare };
 }

@@ -219,7 +219,7 @@ export function optionalQueryMessage(query: QueryLike | undefined): v1.Query | u
 
 function criteriaOf(query: Criterion | Query): v1.Criterion[] {
   if (query instanceof Criterion || query instanceof Query) return query.messages();
-  throw new TypeError(`${String(query)} is no built query: write it like tag("seat").eq("4A")`);
+  throw new TypeError(`${String(query)} is not a query object: write it like tag("seat").eq("4A")`);
 }
 
 /** @internal */

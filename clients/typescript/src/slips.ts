@@ -143,7 +143,7 @@ export function checkNames(where: keyof typeof PLACES, given: object | undefined
   const isQuery = typeof given === "string" || given instanceof Criterion || given instanceof Query;
   if (isQuery || given instanceof Position || given instanceof Date || (Array.isArray(given) && given.length > 0)) {
     const shown = isQuery ? "a query or a string" : Array.isArray(given) ? "an array" : "a position or a time";
-    throw new TypeError(`${shown} is no substitute for ${what}: give an object; ${condition}`);
+    throw new TypeError(`${shown} cannot be used as ${what}: give an object; ${condition}`);
   }
   for (const name in given) {
     if (known.includes(name)) continue;

@@ -159,7 +159,7 @@ class Comparison {
       return vacant.some((one) => isComparable(one) && holds(one, this.operator, this.text));
     }
     if (this.operator === "exists" || (vacant === "fresh" && this.operator === "eq")) return this.operator === "exists";
-    throw new Untranslatable("its default is no constant, so old events may match or not");
+    throw new Untranslatable("its default is not constant, so old events may match or not");
   }
 }
 
@@ -198,6 +198,6 @@ function operandOf(field: StoredField, operator: string, stored: unknown, text: 
 
 /** A number keeps the caller's spelling, and so a save that is repeated keeps its bytes. */
 function textOf(value: unknown, stored: unknown): string {
-  if (!hasValue(stored)) throw new NeverMatches("it is no text, finite number or boolean");
+  if (!hasValue(stored)) throw new NeverMatches("it is not a string, finite number or boolean");
   return String(typeof value !== "object" || Decimal.isDecimal(value) ? value : stored);
 }

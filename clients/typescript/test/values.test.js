@@ -65,9 +65,9 @@ test("values are the texts of JSON", () => {
 test("a query that would not mean what it says is refused", () => {
   const one = tag("a").eq(1);
   for (const value of [undefined, null, Number.NaN, {}]) assert.throws(() => tag("a").eq(value), /cannot compare a/);
-  assert.throws(() => one.and("b=2"), /no built query/);
-  assert.throws(() => one.or("b=2"), /no built query/);
-  assert.throws(() => queryMessage(tag("a")), /no built query/);
+  assert.throws(() => one.and("b=2"), /not a query object/);
+  assert.throws(() => one.or("b=2"), /not a query object/);
+  assert.throws(() => queryMessage(tag("a")), /not a query object/);
 });
 
 test("a wrong event is refused before anything is sent", async (t) => {

@@ -125,7 +125,7 @@ async fn schemas(visit: &Visit) -> Markup {
         });
         html! {
             p.muted { "The mode is " (mode_text(page.mode())) "." }
-            (SCHEMAS.of(rows, "No schema is declared. The command tidemark type infer writes a start."))
+            (SCHEMAS.of(rows, "No schema is declared. The command tidemark type infer drafts one."))
             (pager([("First schemas", (from_index > 0).then(|| own.clone())), ("Next schemas", next)]))
         }
     })

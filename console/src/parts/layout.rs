@@ -111,8 +111,8 @@ impl Page {
                         (self.body)
                         @if let Some(same) = self.same { (same.render(visit)) }
                     }
-                    dialog #keys aria-label="Keys" {
-                        h2 { "Keys" }
+                    dialog #keys aria-label="Shortcuts" {
+                        h2 { "Shortcuts" }
                         dl.facts { @for (key, meaning) in KEYS { dt { kbd { (key) } } dd { (meaning) } } }
                         form method="dialog" { button { "Close" } }
                     }
@@ -142,7 +142,7 @@ fn header(visit: &Visit) -> Markup {
                     } @else if visit.credentials == Credentials::OfVisitor && !visit.is_open() {
                         a href=(links::LOGIN) { "Log in" }
                     }
-                    button.small type="button" data-keys hidden { "Keys" }
+                    button.small type="button" data-keys hidden { "Shortcuts" }
                 }
             }
         }

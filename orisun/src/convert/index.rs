@@ -25,7 +25,7 @@ pub fn definition(index: pb::IndexDefinition, type_key: &str) -> Result<v1::Inde
     };
     let field = |(at, field): (usize, pb::IndexField)| {
         let known = VALUE_TYPES.iter().find(|(theirs, _)| i32::from(*theirs) == field.value_type);
-        let unknown = || ApiError::invalid(format!("fields[{at}].value_type"), "is no value type");
+        let unknown = || ApiError::invalid(format!("fields[{at}].value_type"), "is not a known value type");
         let value_type = known.ok_or_else(unknown)?.1.into();
         Ok::<_, ApiError>(v1::IndexField { json_key: key(field.json_key, type_key), value_type })
     };

@@ -86,7 +86,7 @@ pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake
     }
     if compares_order(operator) && is_nearly_number(word) {
         return Mistake::new(
-            "this is no number as JSON writes it, so it would be compared as a string",
+            "this is not a valid JSON number, so it would be compared as a string",
             number(word).as_deref(),
         );
     }
@@ -101,7 +101,7 @@ pub(super) fn begins_with_nothing() -> Mistake {
 fn in_any(word: &str) -> Option<Mistake> {
     if word.starts_with(|c| OTHER_QUOTES.contains(c)) {
         let inner = word.trim_matches(|c| OTHER_QUOTES.contains(c));
-        return Mistake::new("this is no straight quote", Some(&super::written::quoted(inner)));
+        return Mistake::new("this is not a straight quote", Some(&super::written::quoted(inner)));
     }
     let is_unseen = |c: &char| matches!(c, '\0'..='\x1f' | '\x7f' | '\u{200b}' | '\u{feff}');
     let unseen = word.chars().find(is_unseen)?;

@@ -19,7 +19,7 @@ pub fn parse(text: &str) -> Result<Grant, String> {
         known
             .filter(|right| *right != Right::Unspecified)
             .map(i32::from)
-            .ok_or(format!("{name:?} is no permission{hint}. {HELP}"))
+            .ok_or(format!("unknown permission {name:?}{hint}. {HELP}"))
     };
     let mut rights = parts.next().unwrap_or_default().split(',').map(right).collect::<Result<Vec<_>, _>>()?;
     rights.sort_unstable();

@@ -56,7 +56,7 @@ pub enum Damage {
     Chain,
     #[error("cannot be decoded")]
     Undecodable,
-    #[error("has another state than the replay of the log before it")]
+    #[error("does not match the replayed log")]
     Digest,
     #[error("is not a valid part of its base: {0}")]
     Base(ReadError),

@@ -67,7 +67,7 @@ pub enum Damage {
         wanted: StateDigest,
     },
     /// The header is that of another backup.
-    #[error("the header names another state than the rows")]
+    #[error("the header does not match the rows")]
     Header,
     /// The file has bytes after the trailer.
     #[error("the file has data after the end of the backup")]

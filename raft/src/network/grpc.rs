@@ -88,7 +88,7 @@ impl GrpcTransport {
             Lane::Consume => (CONSUMER_WINDOW_BYTES, CONSUMERS_WINDOW_BYTES),
         };
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|error| PeerError::Unreachable(format!("`{address}` is no address: {error}")))?
+            .map_err(|error| PeerError::Unreachable(format!("invalid address `{address}`: {error}")))?
             .http2_keep_alive_interval(self.options.keep_alive)
             .keep_alive_timeout(self.options.keep_alive)
             .keep_alive_while_idle(true)

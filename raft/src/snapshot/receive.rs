@@ -320,7 +320,7 @@ async fn check_applied(environment: &Environment, database: &Fresh, meta: &Meta)
     let db = Arc::clone(&database.db);
     let applied = environment.blocking(move || db.get(&tables::raft_applied_key())).await.map_err(storage)?;
     if decode_applied(applied)? != meta.last_log_id {
-        return Err(refused("a snapshot whose header names another state than its rows"));
+        return Err(refused("a snapshot whose header does not match its rows"));
     }
     Ok(())
 }

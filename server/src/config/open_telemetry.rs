@@ -140,7 +140,7 @@ impl<'v> Variables<'v, '_> {
     fn replace(&mut self, path: &str, name: &str, value: &str) {
         // The error would repeat the value, which may hold credentials.
         if self.effective.set(path, &value.into(), Origin::Environment(name.to_owned())).is_err() {
-            self.ignore(name, &format!("it is no valid value of {path}"));
+            self.ignore(name, &format!("it is not a valid value of {path}"));
         }
     }
 

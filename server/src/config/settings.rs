@@ -169,12 +169,12 @@ settings! {
         /// node has joined. With `peer_tls` it must be the address for other nodes.
         join: Option<Address> as Optional<HostPort> = None, shown "none: the node begins or knows its cluster";
         /// A node with an empty data directory first asks the other `initial_members`. If their cluster exists, it joins under
-        /// a new id, even if its `node_id` is not among them. Set it on all nodes; the first start then needs all founders.
+        /// a new id, even if its `node_id` is not among them. Set it on all nodes; the first start then needs all of them.
         rejoin: bool as Flag = false;
         /// A node that joins stays without a vote, until `tidemark cluster promote`. Otherwise it votes as soon as it has
         /// caught up.
         learner: bool as Flag = false;
-        /// Follows the archive and serves no clients, until `tidemark archive promote` makes the node a founder of a new
+        /// Follows the archive and serves no clients, until `tidemark archive promote` makes the node an initial member of a new
         /// cluster. A member ignores it.
         standby: bool as Flag = false;
         /// The newest feature level that this node lets the cluster use. Keep it at the old level during an upgrade to

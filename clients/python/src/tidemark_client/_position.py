@@ -19,7 +19,7 @@ class Position(NamedTuple):
             return cls(-1, -1)
         numbers = re.fullmatch(r"(-?[0-9]{1,19})/(-?[0-9]{1,19})", text.strip())
         if numbers is None:
-            raise ValueError(f"{text!r} is no position: write it like 13/42, or none")
+            raise ValueError(f"{text!r} is not a position: write it like 13/42, or none")
         return cls(int(numbers[1]), int(numbers[2]))
 
     def __str__(self) -> str:
@@ -42,5 +42,5 @@ def position_message(position: Position | None) -> v1.Position | None:
     if position is None:
         return None
     if not isinstance(position, Position):
-        raise TypeError(f"{position!r} is no Position: Position.parse() reads one from a string")
+        raise TypeError(f"{position!r} is not a Position: Position.parse() reads one from a string")
     return v1.Position(commit_position=position.commit, prepare_position=position.prepare)

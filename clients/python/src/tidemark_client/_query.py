@@ -199,7 +199,7 @@ def _criteria(query: Criterion | Query) -> tuple[Criterion, ...]:
         return (query,)
     if isinstance(query, Query):
         return query._criteria
-    raise TypeError(f'{query!r} is no built query: write it like tag("seat").eq("4A")')
+    raise TypeError(f'{query!r} is not a query object: write it like tag("seat").eq("4A")')
 
 
 def _in_both_orders(combine: Callable[..., tuple[Criterion, ...]], *parts: Criterion | Query) -> Query:

@@ -65,7 +65,7 @@ async fn a_request_that_is_no_call_is_told_what_one_looks_like() {
         ),
         (PING, ("content-type", "text/plain"), 415, "must be application/json"),
         (PING, ("content-type", "application/json; charset=latin1"), 415, "UTF-8"),
-        (PING, ("content-type", "application/connect+json"), 415, "no stream"),
+        (PING, ("content-type", "application/connect+json"), 415, "does not stream"),
         (SAVES, ("content-type", "application/proto"), 415, "application/connect+proto"),
         (PING, ("content-encoding", "br"), 415, "gzip"),
         (PING, ("content-encoding", "gzip"), 400, "cannot be read"),

@@ -195,7 +195,7 @@ fn meant(user: String, pass: &Pass) -> Result<String, ApiError> {
         return Ok(user);
     }
     let own = pass.caller()?.user().map(str::to_owned);
-    own.ok_or_else(|| ApiError::invalid("user", "is missing, and the caller is no user"))
+    own.ok_or_else(|| ApiError::invalid("user", "is missing, and the caller is not a user"))
 }
 
 fn to_message(token: &TokenRow) -> v1::Token {

@@ -247,7 +247,7 @@ fn direction(direction: i32) -> Result<Direction, ApiError> {
     match v1::Direction::try_from(direction) {
         Ok(v1::Direction::Unspecified | v1::Direction::Ascending) => Ok(Direction::Ascending),
         Ok(v1::Direction::Descending) => Ok(Direction::Descending),
-        Err(_) => Err(Field::Request("direction").invalid(format!("{direction} is no direction"))),
+        Err(_) => Err(Field::Request("direction").invalid(format!("{direction} is not a known direction"))),
     }
 }
 

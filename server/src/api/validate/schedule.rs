@@ -53,7 +53,7 @@ pub fn scheduled_event(
         (position, 0) => place("position", position).map(ScheduledEvent::At),
         (None, handle) => to_handle(handle).map(ScheduledEvent::Conditional),
         (Some(_), _) => {
-            Err(ApiError::invalid("handle", "names another event than position: give one of them"))
+            Err(ApiError::invalid("handle", "cannot be combined with position: give one of them"))
         }
     }
 }

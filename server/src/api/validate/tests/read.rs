@@ -77,8 +77,8 @@ fn directions_are_those_of_the_protocol() {
     assert_eq!(direction(0), Ok(Direction::Ascending));
     assert_eq!(direction(1), Ok(Direction::Ascending));
     assert_eq!(direction(2), Ok(Direction::Descending));
-    assert_invalid(direction(3), "direction", "3 is no direction");
-    assert_invalid(direction(-1), "direction", "-1 is no direction");
+    assert_invalid(direction(3), "direction", "3 is not a known direction");
+    assert_invalid(direction(-1), "direction", "-1 is not a known direction");
 }
 
 #[test]

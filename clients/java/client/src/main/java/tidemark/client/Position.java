@@ -25,7 +25,7 @@ public record Position(long commit, long prepare) implements Comparable<Position
     Matcher form = FORM.matcher(text.strip());
     if (!form.matches()) {
       throw new IllegalArgumentException(
-          '"' + text + "\" is no position: write it like 13/42, or none");
+          '"' + text + "\" is not a position: write it like 13/42, or none");
     }
     return new Position(Long.parseLong(form.group(1)), Long.parseLong(form.group(2)));
   }
