@@ -285,6 +285,7 @@ rust_courses() {
 }
 manual() { RUST_EXAMPLES=$built scripts/check/check-docs.py "$built/tidemark"; }
 webhooks() { "$(scripts/setup/python-tools.sh)/python" scripts/check/check-webhooks.py "$@"; }
+orders() { ! has_language python || PATH=$built:$PATH clients/python/tasks check-orders; }
 archive() { nice -n 5 scripts/check/check-archive.py "$built/tidemark" --jobs 3 "${drills[@]}"; }
 
 build_clients() {
@@ -309,7 +310,8 @@ tier_test-clients() {
         step "clients: generated code, lints, types, tests" scripts/clients.sh check "$built/tidemark"
         step "the program of each README, and projections that are killed, while leaders die" \
             side_by_side readmes rust "${languages[@]}" -- projections
-        step "webhooks, and the course example in Rust" side_by_side webhooks "$built/tidemark" -- rust_courses
+        step "webhooks, the course example in Rust, and examples/orders" \
+            side_by_side webhooks "$built/tidemark" -- side_by_side rust_courses -- orders
         step "the commands and programs of the README and the manual, cached models against a full fold, and drills of the archive" \
             side_by_side manual -- side_by_side models -- archive
     fi

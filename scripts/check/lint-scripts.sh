@@ -18,7 +18,7 @@ while IFS= read -r file; do
     [[ " ${exempt[*]} " != *" $file "* ]] || continue
     read -r -n 80 first <"$file" || true
     case $file:$first in
-    clients/python/*.py:*) ;; # Checked by clients/python/tasks, which has their dependencies.
+    clients/python/*.py:* | examples/orders/*.py:*) ;; # Checked by clients/python/tasks, which has their dependencies.
     *.py:* | *:'#!'*python*) python+=("$file") ;;
     *.sh:* | *:'#!'*sh) shell+=("$file") ;;
     esac

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs PostgreSQL and pgbouncer on loopback, for the scripts beside this file. The user `test` needs no password.
+"""Runs PostgreSQL and pgbouncer on loopback, for the checks and examples/orders. The user `test` needs no password.
 
 `local_postgres.py DIRECTORY` restarts the server of that directory, as after a crash.
 """
@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from local_nodes import free_addresses, stop, wait_until
 
@@ -50,20 +51,36 @@ def restart(directory: Path) -> None:
     control(directory, "restart")
 
 
+def free_port() -> str:
+    return free_addresses(1)[0].partition(":")[2]
+
+
+def url_of(port: str) -> str:
+    return f"postgresql://test@127.0.0.1:{port}/postgres"
+
+
 def answers(url: str) -> bool:
     return subprocess.run([program("pg_isready"), "--quiet", "--dbname", url], check=False).returncode == 0
 
 
 @contextmanager
-def running() -> Iterator[Postgres]:
+def server() -> Iterator[tuple[Path, str]]:
+    """PostgreSQL alone: its directory and its URL."""
     with ExitStack() as at_end:
         # That user may be unable to enter the caller's directory for temporary files.
         directory = Path(at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-postgres-", dir="/tmp")))
         shutil.chown(directory, USER or os.getuid())
-        port, pooled = (address.partition(":")[2] for address in free_addresses(2))
+        port = free_port()
         control(directory, "init", "--options=--no-sync --username=test --auth=trust --encoding=UTF8")
         control(directory, "start", f"--options=-h 127.0.0.1 -p {port} -k '' -c fsync=off")
         at_end.callback(control, directory, "stop")
+        yield directory, url_of(port)
+
+
+@contextmanager
+def running() -> Iterator[Postgres]:
+    with server() as (directory, url), ExitStack() as at_end:
+        port, pooled = urlsplit(url).port, free_port()
         (directory / "users").write_text('"test" ""\n')
         (directory / "pgbouncer.ini").write_text(
             f"[databases]\n* = host=127.0.0.1 port={port}\n"
@@ -74,7 +91,7 @@ def running() -> Iterator[Postgres]:
         )
         command = [program("pgbouncer"), "--quiet", "pgbouncer.ini"]
         at_end.callback(stop, [subprocess.Popen(command, cwd=directory, user=USER, env={})])
-        postgres = Postgres(directory, *(f"postgresql://test@127.0.0.1:{one}/postgres" for one in (port, pooled)))
+        postgres = Postgres(directory, url, url_of(pooled))
         wait_until("pgbouncer answers", lambda: answers(postgres.pooled_url))
         yield postgres
 
