@@ -14,13 +14,13 @@ use super::{
     ImportOptions, Input,
     destination::{Destination, patiently},
     identity::{Chain, digest_of},
-    input::{BYTE_ORDER_MARK, Mapping, list_in},
+    input::{BYTE_ORDER_MARK, Mapping, list_start},
 };
 use crate::exit::CliError;
 
 /// A text mark covers this much of a file, or all of it.
 const LINES_MAX: usize = 64;
-const BYTES_MAX: u64 = 64 << 10;
+const BYTES_MAX: usize = 64 << 10;
 
 /// In a list on one line, this many bytes count as a line.
 const BLOCK_BYTES: usize = 256;
@@ -45,14 +45,14 @@ pub async fn look_up(
 ) -> Result<(Option<Tracking>, Option<Earlier>), CliError> {
     let mut text = Vec::new();
     // The check of the file reports what is wrong with it, with the line.
-    let _ = input.source.open_text(encoding_rs::UTF_8)?.take(BYTES_MAX).read_to_end(&mut text);
+    let _ = input.source.open_text(encoding_rs::UTF_8)?.take(BYTES_MAX as u64).read_to_end(&mut text);
     // The fields around a list change when it grows, so the mark is of the list. Earlier builds marked the whole text.
-    let list = input.mapping.list.as_deref().and_then(|path| list_in(&text, path));
+    let list = list_start(input, BYTES_MAX)?;
     let position = flags(input);
     let (mut own_mark, mut earlier) = (None, None);
     // A name keeps its first value, so an import with other types needs names of its own.
     for types in [None, Some(position >> FLAG_BITS)] {
-        let texts = [&text[..]].into_iter().chain(list);
+        let texts = [&text[..]].into_iter().chain(list.as_deref());
         let mut names = Vec::from_iter(texts.flat_map(|text| names(text, input, options, types)));
         let find = |name| async move {
             patiently(options.patience, || destination.mark(&options.boundary, name)).await.0
@@ -79,31 +79,38 @@ pub async fn look_up(
 fn names(text: &[u8], input: &Input, options: &ImportOptions, types: Option<u64>) -> Vec<String> {
     // Each list of a file is an input of its own.
     let list = input.mapping.list.as_deref().unwrap_or_default();
-    let mut chain = Chain::start(&options.scope)
+    let chain = Chain::start(&options.scope)
         .after([digest_of([&b"text"[..], list.as_bytes()])])
         .after(types.map(|bits| digest_of([&b"types"[..], &bits.to_be_bytes()])));
     let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
-    let mut lines = Vec::from_iter(
+    let lines = Vec::from_iter(
         text.split(|byte| matches!(byte, b'\n' | b'\r')).filter_map(without_closing).take(LINES_MAX),
     );
     let mut names = Vec::new();
-    if let [only] = lines[..]
-        && (only.starts_with(b"[") || !list.is_empty())
+    if let Some(&first) = lines.first()
+        && (first.starts_with(b"[") || !list.is_empty())
     {
         // The list may have ended within its first block.
-        let ends = only.iter().take(2 * BLOCK_BYTES).positions(|byte| *byte == b'}');
+        let ends = first.iter().take(2 * BLOCK_BYTES).positions(|byte| *byte == b'}');
         let shorter =
-            ends.filter_map(|end| without_closing(&only[..end])).filter(|line| line.len() < BLOCK_BYTES);
+            ends.filter_map(|end| without_closing(&first[..end])).filter(|line| line.len() < BLOCK_BYTES);
         names.extend(shorter.dedup().map(blake3::hash).map(|line| chain.after([line]).mark_name(line, 0)));
-        if only.len() >= BLOCK_BYTES {
-            lines = only.chunks_exact(BLOCK_BYTES).take(LINES_MAX).collect();
+        // Also if other lines follow, because the list may once have had only this one.
+        names.extend(chained(chain, first.chunks_exact(BLOCK_BYTES).take(LINES_MAX)));
+        if lines.len() == 1 && first.len() >= BLOCK_BYTES {
+            return names;
         }
     }
-    for line in lines.into_iter().map(blake3::hash) {
-        chain = chain.after([line]);
-        names.push(chain.mark_name(line, 0));
-    }
+    names.extend(chained(chain, lines));
     names
+}
+
+/// A name for each part, which also stands for the parts before it.
+fn chained<'a>(mut chain: Chain, parts: impl IntoIterator<Item = &'a [u8]>) -> impl Iterator<Item = String> {
+    parts.into_iter().map(blake3::hash).map(move |part| {
+        chain = chain.after([part]);
+        chain.mark_name(part, 0)
+    })
 }
 
 /// Without what changes at the end of a list that grows; nothing if that is all.
@@ -193,6 +200,7 @@ mod tests {
             ("a\r\n\r\n1".to_owned(), "\u{feff}a\n1\n2\n".to_owned()),
             ("[\n {\n  \"n\": 1\n }\n]".to_owned(), "[\n {\n  \"n\": 1\n },\n {}\n]".to_owned()),
             (format!("[{}{{}}]", row.repeat(40)), format!("[{}{{}}]", row.repeat(90))),
+            (format!("[{}{{}}]", row.repeat(40)), format!("[{}{{}},\n{{}}]", row.repeat(40))),
             (r#"[{"n":1}]"#.to_owned(), format!("[{}{{}}]", row.repeat(3))),
             (r#"[{"n":1}]"#.to_owned(), format!("[{}{{}}]", row.repeat(90))),
         ] {

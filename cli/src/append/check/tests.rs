@@ -184,6 +184,35 @@ async fn a_list_of_the_same_name_does_not_hide_other_flags() {
     assert_eq!(cluster.events().len(), 2);
 }
 
+/// Without its list, the mark was that of the whole text, whose count changes when the list grows.
+#[tokio::test]
+async fn a_grown_list_is_recognised_wherever_it_stands() {
+    let far = format!(r#"{{"count":COUNT,"users":{:?},"items":[ROWS]}}"#, [7; 40_000]);
+    for (shape, encoding, flags) in [
+        (r#"{"count":COUNT,"items":[]} {"items":[ROWS]}"#, encoding_rs::UTF_8, ""),
+        (r#"{"größe":COUNT,"items":[ROWS]}"#, encoding_rs::WINDOWS_1252, "--encoding=windows-1252"),
+        ("\u{feff}{\"count\":COUNT,\"items\":[null,ROWS]}", encoding_rs::UTF_8, "--skip-invalid"),
+        (&far, encoding_rs::UTF_8, ""),
+    ] {
+        let cluster = FakeCluster::default();
+        let import = async |count: usize, more: &str| {
+            let rows = Vec::from_iter((0..count).map(|n| format!(r#"{{"n":"€{n}"}}"#))).join(",");
+            let text = shape.replace("COUNT", &count.to_string()).replace("ROWS", &rows);
+            import_as(
+                false,
+                &cluster,
+                &encoding.encode(&text).0,
+                &format!("--list=items --type=T {flags} {more}"),
+            )
+            .await
+        };
+        import(2, "--number=n").await.unwrap();
+        assert!(import(4, "").await.unwrap_err().contains("with other flags"), "{shape:.40}");
+        import(4, "--number=n").await.unwrap();
+        assert_eq!(cluster.events().len(), 4);
+    }
+}
+
 #[tokio::test]
 async fn times_that_an_earlier_release_has_skipped_do_not_make_a_new_import() {
     let (text, flags) =

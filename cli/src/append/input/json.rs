@@ -1,7 +1,6 @@
 //! Finds the events in JSON: one per line, in lists, which may be inside objects, or each spread over several lines as `jq` prints them.
 
 use std::{
-    cell::Cell,
     fmt,
     io::{self, BufRead, BufReader, Cursor, Read},
 };
@@ -203,10 +202,10 @@ impl<'de> Visitor<'de> for &mut Values<'_, '_> {
 }
 
 /// Descends to the list of events without holding the objects around it, and says whether there was one.
-struct Wrapper<'w, V> {
-    values: &'w mut V,
+pub(super) struct Wrapper<'w, V> {
+    pub values: &'w mut V,
     /// Absent: the next value is the list.
-    path: Option<&'w str>,
+    pub path: Option<&'w str>,
 }
 
 impl<'de, V> DeserializeSeed<'de> for Wrapper<'_, V>
@@ -242,47 +241,5 @@ where
             };
         }
         Ok(has_list)
-    }
-}
-
-/// The list of objects at `path`, as far as `text`, the start of an input, has it.
-pub fn list_in<'a>(text: &'a [u8], path: &str) -> Option<&'a [u8]> {
-    let unread = Cell::new(text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text));
-    let mut start = ListStart { unread: &unread, following: None };
-    // The parser fails once the list is found, or where the text is cut off.
-    let _ = Wrapper::<ListStart<'_, '_>> { values: &mut start, path: Some(path) }
-        .deserialize(&mut serde_json::Deserializer::from_reader(Unread(&unread)));
-    let list = &text[text.len() - start.following? - 1..];
-    list.strip_prefix(b"[")?.trim_ascii_start().strip_prefix(b"{")?;
-    let mut values = serde_json::Deserializer::from_slice(list).into_iter::<IgnoredAny>();
-    Some(if values.next()?.is_ok() { &list[..values.byte_offset()] } else { list })
-}
-
-/// A text whose unread part can be seen while a parser holds it.
-struct Unread<'c, 'a>(&'c Cell<&'a [u8]>);
-
-impl Read for Unread<'_, '_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let mut text = self.0.get();
-        text.read(buffer).inspect(|_| self.0.set(text))
-    }
-}
-
-struct ListStart<'c, 'a> {
-    unread: &'c Cell<&'a [u8]>,
-    /// The number of bytes that follow the opening bracket.
-    following: Option<usize>,
-}
-
-impl<'de> Visitor<'de> for &mut ListStart<'_, '_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list of events")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, _: A) -> Result<(), A::Error> {
-        self.following = Some(self.unread.get().len());
-        Err(A::Error::custom("the list is found"))
     }
 }

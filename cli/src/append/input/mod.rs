@@ -11,6 +11,7 @@ mod doubts;
 mod foreign;
 mod json;
 pub mod line;
+mod list_start;
 mod mapping;
 mod members;
 mod row_bounds;
@@ -29,8 +30,9 @@ pub use self::{
     conversions::{Conversions, ValueArgs},
     csv::{CsvArgs, CsvError},
     doubts::{Doubt, Doubts},
-    json::{Prefix, list_in, prefix},
+    json::{Prefix, prefix},
     line::LineError,
+    list_start::list_start,
     mapping::Mapping,
     source::Source,
 };
