@@ -465,9 +465,11 @@ mod tests {
         assert!(parsed("server --help").unwrap_err().contains(flag));
         for command in ["restore --archive", "archive promote", "archive verify", "archive status", "health"]
         {
-            let help = parsed(&format!("{command} --help")).unwrap_err();
-            let needed = if command == "health" { "--listen" } else { "--archive-key-file" };
-            assert!(help.contains(needed) && !help.contains(flag), "{help}");
+            let needed = if command == "health" { "--tls-certificate" } else { "--archive-key-file" };
+            for asked in ["-h", "--help"] {
+                let help = parsed(&format!("{command} {asked}")).unwrap_err();
+                assert!(help.contains(needed) && !help.contains(flag), "{help}");
+            }
             assert!(parsed(&format!("{command} {flag} 5")).unwrap().contains("sequencer.flush_timeout_ms"));
         }
     }

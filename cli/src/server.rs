@@ -109,7 +109,11 @@ pub fn hide_unused_settings(root: clap::Command) -> clap::Command {
         command.mut_args(|arg| {
             let is_shown =
                 lists.iter().flat_map(|list| list.split(' ')).any(|flag| arg.get_long() == Some(flag));
-            if arg.get_help_heading() == Some(KEYS_HEADING) { arg.hide(!is_shown) } else { arg }
+            if arg.get_help_heading() == Some(KEYS_HEADING) {
+                arg.hide(!is_shown).hide_short_help(false)
+            } else {
+                arg
+            }
         })
     }
     root.mut_subcommands(|command| match command.get_name() {
