@@ -25,7 +25,8 @@ logger = logging.getLogger(__name__)
 
 # PostgreSQL cannot store NUL, so an event that contained one would stop the projection.
 Text = Annotated[str, Field(min_length=1, max_length=500, pattern=r"^[^\x00]*$")]
-Id = Annotated[str, Field(min_length=1, max_length=64, pattern=r"^[^\x00/]*$")]
+# Invalid UTF-8 in a path arrives as U+FFFD, so different ids would become equal.
+Id = Annotated[str, Field(min_length=1, max_length=64, pattern=r"^[^\x00/\uFFFD]*$")]
 # The cluster also takes shorter ids, which are not bound to a preview.
 PreviewId = Annotated[str, Field(pattern=r"^[0-9a-f]{40}$")]
 
@@ -84,7 +85,7 @@ def create_app(settings: Settings | None = None) -> FastAPI:
         async with client, pool:
             await client.create_boundary(boundary)
             await client.declare(boundary, Placed, Paid, Overdue, ErasureConfirmed)
-            await client.ensure_indexes(boundary, domain.history(""), orders_of(""))
+            await client.ensure_indexes(boundary, domain.history(""), domain.uses_of(""), orders_of(""))
             await reads.create_table()
             tasks = [asyncio.create_task(work) for work in (reads.projection.run(), erasures.keep_finishing())]
             for task in tasks:

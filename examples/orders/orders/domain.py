@@ -53,6 +53,11 @@ def history(order: str) -> Selection[Placed | Paid | Overdue]:
     return select(Placed, Paid, Overdue).where(lambda e: e.order == order)
 
 
+def uses_of(payment: str) -> Selection[Paid]:
+    """Selects the event that has used a payment, whichever order it belongs to."""
+    return select(Paid).where(lambda e: e.payment == payment)
+
+
 def place(new: Placed) -> Command:
     """Appends the order together with its deadline, so no crash can leave one without the other."""
     unpaid = Observation(select(Paid).where(lambda e: e.order == new.order), NOTHING)
@@ -72,10 +77,12 @@ def place(new: Placed) -> Command:
 def pay(order: str, payment: str) -> Command:
     """Records a payment. If the deadline passes during the decision, the append conflicts and the rules run again."""
 
-    def rules(latest: Placed | Paid | Overdue | None) -> Events:
+    def rules(latest: Placed | Paid | Overdue | None, used: Paid | None) -> Events:
         match latest:
             case None:
                 raise NotFound(f"there is no order {order}")
+            case Placed() if used:
+                raise Refused(f"payment {payment} has already paid another order")
             case Placed():
                 return Paid(order, payment)
             case Paid() if latest.payment == payment:
@@ -85,4 +92,4 @@ def pay(order: str, payment: str) -> Command:
             case Overdue():
                 raise Refused(f"order {order} is overdue: place a new order")
 
-    return history(order).latest().decide(rules)
+    return (history(order).latest() + uses_of(payment).latest()).decide(rules)

@@ -3,6 +3,8 @@
 No transaction spans both stores. So a confirmation is first recorded as an event, and both follow from that event.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from tidemark_client import START, ApiError, AsyncClient, DecisionContext, Events, Group, Selection, Work, select, v1
@@ -16,7 +18,10 @@ TIMEOUT = 120
 
 @dataclass
 class Preview:
-    """What a confirmation of `id` would remove. `kept` names other places that contain the same values."""
+    """What a confirmation of `id` would remove.
+
+    `kept` names other places that contain the same values. The cluster searches only for values of 4 to 256 bytes.
+    """
 
     id: str
     orders: int
@@ -35,6 +40,20 @@ def confirmations_of(customer: str) -> Selection[ErasureConfirmed]:
     return select(ErasureConfirmed).where(lambda e: e.customer == customer)
 
 
+@contextmanager
+def _refusals() -> Iterator[None]:
+    """Turns the cluster's refusals of an erasure into the service's."""
+    try:
+        yield
+    except ApiError as error:
+        match error.detail:
+            case v1.InvalidArgument(field="id"):
+                raise Refused("this is not a current preview for this customer: preview again") from error
+            case v1.InvalidArgument(field="release"):
+                raise Refused(f"a consumer group or a condition depends on the data: {error}") from error
+        raise
+
+
 @dataclass
 class Erasures:
     """The erasures of one boundary."""
@@ -46,7 +65,8 @@ class Erasures:
         """Asks the cluster for a dry run, which changes nothing."""
         if await self.client.state(self.boundary, orders_of(customer).latest()) is None:
             raise NotFound(f"customer {customer} has no orders")
-        plan = await self.client.erase(self.boundary, orders_of(customer), fields=FIELDS, timeout=TIMEOUT)
+        with _refusals():
+            plan = await self.client.erase(self.boundary, orders_of(customer), fields=FIELDS, timeout=TIMEOUT)
         fields = [field.name for field in plan.report.removed]
         return Preview(plan.erasure.id, plan.erasure.events, fields, [*plan.report.kept], [*plan.report.warnings])
 
@@ -70,11 +90,12 @@ class Erasures:
     async def finish(self, customer: str) -> None:
         """Runs the latest confirmed erasure, which covers the earlier ones. Repeating it does no harm."""
         if confirmed := await self.client.state(self.boundary, confirmations_of(customer).latest()):
-            query = orders_of(customer)
-            await self.client.erase(self.boundary, query, fields=FIELDS, confirm=confirmed.erasure, timeout=TIMEOUT)
+            query, erasure = orders_of(customer), confirmed.erasure
+            with _refusals():
+                await self.client.erase(self.boundary, query, fields=FIELDS, confirm=erasure, timeout=TIMEOUT)
 
     async def keep_finishing(self) -> None:
-        """Finishes every confirmed erasure, in case the process that took the request has died."""
+        """Finishes confirmed erasures, in case the process that took the request has died. Parks what keeps failing."""
         confirmations = select(ErasureConfirmed)
 
         async def handle(work: Work) -> None:
@@ -87,11 +108,7 @@ class Erasures:
         tags = [v1.Tag(key="__eventType", value="Placed"), v1.Tag(key="customer", value=customer)]
         query = v1.Query(criteria=[v1.Criterion(tags=tags)])
         request = v1.EraseRequest(boundary=self.boundary, query=query, fields=FIELDS, id=erasure)
-        try:
+        with _refusals():
             plan = await self.client.call("Erasures.Erase", request, timeout=TIMEOUT)
-        except ApiError as error:
-            if isinstance(error.detail, v1.InvalidArgument) and error.detail.field == "id":
-                raise Refused(f"{erasure} is not a current preview for customer {customer}: preview again") from error
-            raise
         if plan.report.spared:
             raise Refused(f"customer {customer} has ordered since this preview: preview again")

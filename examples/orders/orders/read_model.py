@@ -14,13 +14,14 @@ from tidemark_client.postgres import AsyncPostgresStore
 from orders.domain import ErasureConfirmed, NotFound, Overdue, Paid, Placed
 
 # Without the lock, two instances that start together would both try to create the table.
-SCHEMA = """
+EMPTY_TABLE = """
 SELECT pg_advisory_xact_lock(hashtext('orders'));
 CREATE TABLE IF NOT EXISTS orders (
     id text PRIMARY KEY, customer text NOT NULL, cents bigint NOT NULL, status text NOT NULL,
     pay_by timestamptz NOT NULL, name text, address text
 );
 CREATE INDEX IF NOT EXISTS orders_by_customer ON orders (customer);
+DELETE FROM orders;
 """
 
 
@@ -65,9 +66,11 @@ class ReadModel:
         self.projection = AsyncProjection(client, boundary, "orders", events, AsyncPostgresStore(pool), apply)
 
     async def create_table(self) -> None:
-        """Creates the table unless it exists."""
+        """Creates a missing table, and resets the checkpoint in the same transaction. So dropping it rebuilds it."""
         async with self._pool.connection() as db:
-            await db.execute(SCHEMA)
+            missing = await (await db.execute("SELECT WHERE to_regclass('orders') IS NULL")).fetchall()
+        if missing:
+            await self.projection.reset(lambda db: db.execute(EMPTY_TABLE))
 
     async def wait(self) -> None:
         """Raises `TimeoutError` if the projection lags for too long."""

@@ -1,3 +1,4 @@
+import subprocess
 from dataclasses import replace
 
 import psycopg
@@ -54,6 +55,16 @@ def test_only_a_current_preview_of_the_same_customer_is_confirmed(shop, api):
     assert api.get("/customers/c-9/erasure-preview").status_code == 404
 
 
+def test_an_erasure_of_data_that_a_group_selects_is_refused_with_the_cause(shop, api):
+    api.put("/orders/o-1", json=ANN)
+    erasure = preview(api)["id"]
+    create = ["tidemark", "group", "create", shop.boundary, "shipping", "--query=address exists"]
+    subprocess.run([*create, f"--url={shop.address}"], check=True)
+    assert "shipping" in preview(api)["detail"]
+    assert confirm(api, erasure) == 409
+    assert api.get("/orders/o-1").json()["name"] == "Ann Lee"
+
+
 def test_retries_neither_restore_the_data_nor_erase_a_later_order(shop, api, settings):
     api.put("/orders/o-1", json=ANN)
     first, second = preview(api)["id"], preview(api)["id"]
@@ -102,7 +113,7 @@ def test_a_rebuild_gives_the_same_rows(settings):
         api.put("/orders/o-2", json=ANN)
         before = rows(api)
     with psycopg.connect(settings.database_url) as db:
-        db.execute("DROP TABLE orders, tidemark_checkpoints")
+        db.execute("DROP TABLE orders")
     with TestClient(create_app(settings)) as api:
         assert rows(api) == before
     assert [row["name"] for row in before] == [None, "Ann Lee"]

@@ -26,6 +26,15 @@ def test_of_concurrent_payments_one_counts_and_its_retries_succeed(shop, api):
     assert [one.status_code for one in codes] == [204 if one == paid.json()["payment"] else 409 for one in payments]
 
 
+def test_a_payment_pays_only_one_order(api):
+    orders = [f"/orders/{number}" for number in range(4)]
+    for order in orders:
+        api.put(order, json=ANN)
+    with ThreadPoolExecutor(4) as threads:
+        responses = threads.map(lambda order: api.put(f"{order}/payment", json={"payment": "p-1"}), orders)
+    assert sorted(one.status_code for one in responses) == [204, 409, 409, 409]
+
+
 def test_a_read_shows_the_writes_of_another_instance(api, settings):
     with TestClient(create_app(settings)) as other:
         for number in range(10):
@@ -50,7 +59,7 @@ def test_bad_input_gets_422_with_the_field_and_writes_nothing(shop, api):
             body = json.dumps(ANN | {field: value})
             response = api.put("/orders/o-1", content=body, headers={"Content-Type": "application/json"})
             assert (response.status_code, field in response.json()["detail"]) == (422, True), body
-    assert api.get("/orders/a%00").status_code == 422
+    assert [api.get(f"/orders/{order}").status_code for order in ("a%00", "M%FCller")] == [422, 422]
     assert shop.client.count(shop.boundary) == 0
 
 
