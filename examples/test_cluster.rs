@@ -1,6 +1,6 @@
 //! The cluster of the examples' tests.
 
-use std::{collections::BTreeMap, path::Path, time::Duration};
+use std::{collections::BTreeMap, path::Path, process::Command, time::Duration};
 
 use tidemark_client::{Client, Options};
 use tidemark_node::{
@@ -30,4 +30,14 @@ pub async fn start(dir: &Path) -> (Vec<Node>, Client) {
     let options = Options { request_timeout: Duration::from_secs(60), ..Options::new(addresses) };
     let client = Client::connect(options).await.expect("a node answers");
     (nodes, client)
+}
+
+/// Runs a program in the root of the workspace against `node`, and returns its output. It must end with 0.
+pub fn run(program: &str, node: &Node, flags: &[&str]) -> String {
+    let mut command = Command::new(program);
+    command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+    command.arg(format!("--url={}", node.client_address())).args(flags);
+    let ended = tokio::task::block_in_place(|| command.output()).expect("it starts");
+    assert!(ended.status.success(), "{ended:?}");
+    String::from_utf8_lossy(&ended.stdout).into()
 }

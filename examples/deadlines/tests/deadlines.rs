@@ -32,3 +32,13 @@ async fn exactly_the_flights_without_departure_are_overdue_when_a_node_stops_mea
     assert_eq!(report.overdue, scheduled.difference(&answered).count());
     assert!(report.overdue > 300, "{report}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_program_replays_and_audits() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (nodes, _) = test_cluster::start(dir.path()).await;
+    // The first events only schedule flights, so the length of the window cannot change the result.
+    let flags = ["--events=10", "--window=1"];
+    let printed = test_cluster::run(env!("CARGO_BIN_EXE_tidemark-example-deadlines"), &nodes[0], &flags);
+    assert!(printed.contains("10 flights, 10 of them overdue"), "{printed}");
+}

@@ -20,3 +20,12 @@ async fn every_audit_holds_when_a_node_stops_in_the_middle() {
     assert_eq!(report.transfers, first.made + second.made);
     assert!(first.repeats + second.repeats > 0, "workers ran into each other");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_program_transfers_and_audits() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (nodes, _) = test_cluster::start(dir.path()).await;
+    let flags = ["--accounts=20", "--workers=16", "--transfers=40"];
+    let printed = test_cluster::run(env!("CARGO_BIN_EXE_tidemark-example-ledger"), &nodes[0], &flags);
+    assert!(printed.contains("transfers made") && printed.contains("money conserved"), "{printed}");
+}
