@@ -24,13 +24,13 @@ use crate::{
 /// Which events a boundary keeps.
 #[derive(Args, Debug)]
 pub struct RetentionArgs {
-    /// Removes events that are older than this, for example 30d; m is minutes. 0 is no limit.
+    /// Removes events that are older than this, for example 30d; m is minutes. 0 means no limit.
     #[arg(long, value_name = "DURATION", value_parser = age_ms)]
     keep: Option<u64>,
-    /// Removes the oldest events while there are more than this. 0 is no limit.
+    /// Removes the oldest events while there are more than this. 0 means no limit.
     #[arg(long, value_name = "EVENTS")]
     keep_events: Option<u64>,
-    /// Removes the oldest events while they take more than this, for example 50GiB. 0 is no limit.
+    /// Removes the oldest events while they take more than this, for example 50GiB. 0 means no limit.
     #[arg(long, value_name = "SIZE", value_parser = size)]
     keep_bytes: Option<u64>,
     /// Removes the events that all consumer groups have settled. Implies --partial-history.

@@ -124,7 +124,7 @@ pub trait Peer: Send + Sync + 'static {
         &self,
         _request: peer::AdministerRequest,
     ) -> Result<peer::AdministerResponse, PeerError> {
-        Err(PeerError::Unavailable("the node takes no requests of operators".to_owned()))
+        Err(PeerError::Unavailable("the node does not accept administrative requests".to_owned()))
     }
 
     /// Who is subscribed at the member.

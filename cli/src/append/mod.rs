@@ -442,7 +442,7 @@ mod tests {
         assert_eq!(resume_point(&args, Some(&path)).unwrap(), 2);
         std::fs::write(&file, "one\nTWO\nthree\n").unwrap();
         let error = resume_point(&args, Some(&path)).unwrap_err().to_string();
-        assert!(error.contains("first 2 lines are not the ones of this input"), "{error}");
+        assert!(error.contains("first 2 lines differ from those of this input"), "{error}");
     }
 
     #[test]

@@ -46,7 +46,7 @@ pub enum Mismatch {
     Batch(usize),
     /// The lines that were saved are not the lines of the input.
     #[error(
-        "records an input whose first {0} lines are not the ones of this input: use the original input, or name another file with --progress"
+        "records an input whose first {0} lines differ from those of this input: use the original input, or name another file with --progress"
     )]
     Input(u64),
 }

@@ -25,7 +25,9 @@ pub enum Error {
     #[error(transparent)]
     Read(#[from] ReadError),
     /// It has no such boundary, or one that took no events.
-    #[error("it has no active boundary {0:?}; a deleted one was active until its BoundaryDeactivated")]
+    #[error(
+        "there is no active boundary {0:?}; a deleted boundary is only in backups from before its deletion"
+    )]
     NoBoundary(String),
 }
 

@@ -62,7 +62,7 @@ pub trait PeerHandler: Send + Sync + 'static {
         &self,
         _request: peer::AdministerRequest,
     ) -> Result<peer::AdministerResponse, PeerError> {
-        Err(PeerError::Unavailable("the node takes no requests of operators".to_owned()))
+        Err(PeerError::Unavailable("the node does not accept administrative requests".to_owned()))
     }
 
     /// How the node is secured, and whom it has refused.

@@ -37,7 +37,7 @@ pub(super) fn prepare(stream: &TcpStream) {
 /// The host and port that `target` names.
 pub(super) fn place(target: &Uri) -> io::Result<(&str, u16)> {
     let nowhere =
-        || io::Error::new(io::ErrorKind::InvalidInput, format!("`{target}` names no host and port"));
+        || io::Error::new(io::ErrorKind::InvalidInput, format!("`{target}` is not of the form HOST:PORT"));
     let (host, port) = target.host().zip(target.port_u16()).ok_or_else(nowhere)?;
     // Addresses of version 6 stand in brackets in an URI.
     Ok((host.trim_start_matches('[').trim_end_matches(']'), port))

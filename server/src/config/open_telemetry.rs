@@ -56,7 +56,7 @@ impl<'v> Variables<'v, '_> {
         }
         let Some((name, address)) = self.of_exporter("ENDPOINT") else { return };
         if other_protocol.is_some() || self.unused.contains_key("OTEL_TRACES_EXPORTER") {
-            return self.ignore(name, "it is meant for another exporter than OTLP over gRPC");
+            return self.ignore(name, "it is meant for an exporter other than OTLP over gRPC");
         }
         if !cfg!(feature = "traces") {
             return self.ignore(name, "this build lacks the feature traces");

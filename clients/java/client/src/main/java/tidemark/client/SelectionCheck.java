@@ -102,7 +102,7 @@ final class SelectionCheck {
       if (counts.equals(before) || round == ROUNDS_MAX) {
         throw new ProjectionException(
             name,
-            ("has another selection than its checkpoint: up to %s, it adds %d events and drops %d."
+            ("has a checkpoint of another selection: up to %s, this one adds %d events and drops %d."
                     + " Reset it, or call acceptSelection() to go on as it is")
                 .formatted(
                     checkpoint.position(),
