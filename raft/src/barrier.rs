@@ -67,15 +67,20 @@ impl ReadIndex {
 
 async fn run(mut waiters: mpsc::Receiver<Waiter>, round: Arc<dyn Round>, timeout: Duration) {
     let (mut running, mut began, mut spacing) = (FuturesUnordered::new(), Instant::now(), SPACING_MIN);
+    let mut batch = Vec::new();
     loop {
         let is_idle = running.is_empty();
         let may_begin = is_idle || running.len() < ROUNDS_MAX as usize && !seeded!(ReadJoinsRunningRound);
-        let mut batch = Vec::new();
         let next = async {
+            if batch.is_empty() {
+                waiters.recv_many(&mut batch, QUEUE_READS).await;
+            }
+            // Only now: so short a timer wakes the runtime, which a lone read should not pay for.
             if !is_idle {
                 sleep_until(began + spacing).await;
             }
-            waiters.recv_many(&mut batch, QUEUE_READS).await
+            let room = QUEUE_READS - batch.len();
+            batch.extend(std::iter::from_fn(|| waiters.try_recv().ok()).take(room));
         };
         tokio::select! {
             biased;
@@ -85,12 +90,12 @@ async fn run(mut waiters: mpsc::Receiver<Waiter>, round: Arc<dyn Round>, timeout
                     let _ = late.send(Result::clone(&result));
                 }
             }
-            count = next, if may_begin => {
-                if count == 0 {
+            () = next, if may_begin => {
+                if batch.is_empty() {
                     return;
                 }
                 began = Instant::now();
-                running.push(serve(&*round, batch, timeout));
+                running.push(serve(&*round, std::mem::take(&mut batch), timeout));
             }
         }
     }
