@@ -159,7 +159,7 @@ class Comparison {
       return vacant.some((one) => isComparable(one) && holds(one, this.operator, this.text));
     }
     if (this.operator === "exists" || (vacant === "fresh" && this.operator === "eq")) return this.operator === "exists";
-    throw new Untranslatable("its default is not constant, so old events may match or not");
+    throw new Untranslatable("its default is not constant, so old events may not match");
   }
 }
 

@@ -116,7 +116,7 @@ class _Comparison:
         for value in _vacant_values(self.field, depth):
             if isinstance(value, _Varying):
                 if not (value.is_fresh and self.how == "eq"):
-                    raise Untranslatable(f"the default of {step.name!r} is not constant, so old events may match or not")
+                    raise Untranslatable(f"the default of {step.name!r} is not constant, so old events may not match")
                 outcomes.add(False)
             else:
                 outcomes.add(self._holds(value))

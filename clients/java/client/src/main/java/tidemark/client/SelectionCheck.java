@@ -102,8 +102,8 @@ final class SelectionCheck {
       if (counts.equals(before) || round == ROUNDS_MAX) {
         throw new ProjectionException(
             name,
-            ("has a checkpoint of another selection: up to %s, this one adds %d events and drops %d."
-                    + " Reset it, or call acceptSelection() to go on as it is")
+            ("has a checkpoint of another selection: up to %s, this one adds %d events and drops"
+                 + " %d. Reset it, or call acceptSelection() to go on as it is")
                 .formatted(
                     checkpoint.position(),
                     counts.union - counts.stored,
