@@ -103,7 +103,7 @@ final class SelectionCheck {
         throw new ProjectionException(
             name,
             ("has a checkpoint of another selection: up to %s, this one adds %d events and drops"
-                 + " %d. Reset it, or call acceptSelection() to go on as it is")
+                    + " %d. Reset it, or call acceptSelection() to go on as it is")
                 .formatted(
                     checkpoint.position(),
                     counts.union - counts.stored,
