@@ -56,7 +56,7 @@ record Checkpoint(
     if (boundary != null && !boundary.equals(history.boundary())) {
       throw new ProjectionException(
           name,
-          "has a checkpoint of another log (the boundary %s, not %s): give it another name, or reset it"
+          "has a checkpoint of the boundary %s, but %s is another log: give it another name, or reset it"
               .formatted(boundary, history.boundary()),
           null);
     }
