@@ -86,7 +86,7 @@ fn a_key_that_is_looked_up_last_makes_a_save_conflict_with_itself() {
 
 #[test]
 fn a_conflict_without_a_barrier_comes_from_a_state_that_is_too_old() {
-    caught(10, &["conflict-without-barrier"], &["conflicts_true"]);
+    caught(12, &["conflict-without-barrier"], &["conflicts_true"]);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn a_read_that_joins_a_running_round_is_stale() {
 
 #[test]
 fn a_revoked_duty_that_nothing_fences_has_two_holders() {
-    caught(16, &["revokes-every-lease"], &["one_holder"]);
+    caught(17, &["revokes-every-lease"], &["one_holder"]);
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn a_lease_that_is_granted_twice_contradicts_its_holder() {
 
 #[test]
 fn a_renewal_under_an_epoch_that_is_over_is_found() {
-    caught(7, &["any-epoch-renews"], &["lease_linearizable"]);
+    caught(19, &["any-epoch-renews"], &["lease_linearizable"]);
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn a_cursor_that_is_one_event_ahead_leaves_that_event_out() {
 
 #[test]
 fn a_read_without_a_barrier_misses_acknowledged_saves() {
-    caught(2, &["stale-read"], &["linearizable_reads"]);
+    caught(5, &["stale-read"], &["linearizable_reads"]);
 }
 
 #[test]
@@ -330,7 +330,7 @@ fn an_erasure_with_one_plan_misses_events() {
 
 #[test]
 fn a_check_from_before_an_erasure_lets_a_save_through() {
-    caught(1, &["erasure-unseen"], &["conditions_see_erasure"]);
+    caught(7, &["erasure-unseen"], &["conditions_see_erasure"]);
 }
 
 #[test]
