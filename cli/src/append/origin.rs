@@ -22,7 +22,7 @@ use crate::exit::CliError;
 const LINES_MAX: usize = 64;
 const BYTES_MAX: usize = 64 << 10;
 
-/// In a list on one line, this many bytes count as a line.
+/// A JSON list is joined into one line, in which this many bytes count as a line.
 const BLOCK_BYTES: usize = 256;
 
 /// The value of a text mark has this many bits for the flags that give the event types, and below them as many for the others.
@@ -46,18 +46,16 @@ pub async fn look_up(
     let mut text = Vec::new();
     // The check of the file reports what is wrong with it, with the line.
     let _ = input.source.open_text(encoding_rs::UTF_8)?.take(BYTES_MAX as u64).read_to_end(&mut text);
-    // The fields around a list change when it grows, so the mark is of the list. Earlier builds marked the whole text.
-    let list = list_start(input, BYTES_MAX)?;
+    let texts = marked_texts(&text, list_start(input, BYTES_MAX)?, input.csv.is_some());
     let position = flags(input);
     let (mut own_mark, mut earlier) = (None, None);
     // A name keeps its first value, so an import with other types needs names of its own.
     for types in [None, Some(position >> FLAG_BITS)] {
-        let texts = [&text[..]].into_iter().chain(list.as_deref());
-        let mut names = Vec::from_iter(texts.flat_map(|text| names(text, input, options, types)));
+        let mut names = Vec::from_iter(texts.iter().flat_map(|text| names(text, input, options, types)));
         let find = |name| async move {
             patiently(options.patience, || destination.mark(&options.boundary, name)).await.0
         };
-        let found = try_join_all(names.iter().map(String::as_str).map(find)).await?;
+        let found = try_join_all(names.iter().map(String::as_str).unique().map(find)).await?;
         own_mark = names.pop().map(|source| Tracking { source, position });
         let mut has_other_type = false;
         for mark in found.into_iter().flatten() {
@@ -75,6 +73,25 @@ pub async fn look_up(
     Ok((own_mark, earlier))
 }
 
+/// The texts that an earlier build may have marked, and last the one that this import marks.
+///
+/// The fields around a list change when it grows, and any of its lines can grow. So the mark is of the list alone, on one line.
+fn marked_texts(start: &[u8], list: Option<Vec<u8>>, is_csv: bool) -> Vec<Vec<u8>> {
+    let mut texts = vec![start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(start).to_vec()];
+    if let Some(list) = list {
+        let list_in_start = (0..start.len()).map(|at| &start[at..]).find(|rest| list.starts_with(rest));
+        texts.extend(list_in_start.map(<[u8]>::to_vec));
+        texts.push(list);
+    }
+    let joined = texts.last().map(|text| lines_of(text).flat_map(<[u8]>::trim_ascii).copied().collect_vec());
+    texts.extend(joined.filter(|text| !is_csv && text.starts_with(b"[")));
+    texts
+}
+
+fn lines_of(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    text.split(|byte| matches!(byte, b'\n' | b'\r'))
+}
+
 /// One for each line, because the file may have been shorter.
 fn names(text: &[u8], input: &Input, options: &ImportOptions, types: Option<u64>) -> Vec<String> {
     // Each list of a file is an input of its own.
@@ -82,16 +99,13 @@ fn names(text: &[u8], input: &Input, options: &ImportOptions, types: Option<u64>
     let chain = Chain::start(&options.scope)
         .after([digest_of([&b"text"[..], list.as_bytes()])])
         .after(types.map(|bits| digest_of([&b"types"[..], &bits.to_be_bytes()])));
-    let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
-    let lines = Vec::from_iter(
-        text.split(|byte| matches!(byte, b'\n' | b'\r')).filter_map(without_closing).take(LINES_MAX),
-    );
+    let lines = Vec::from_iter(lines_of(text).filter_map(without_closing).take(LINES_MAX));
     let mut names = Vec::new();
     if let Some(&first) = lines.first()
         && (first.starts_with(b"[") || !list.is_empty())
     {
         // The list may have ended within its first block.
-        let ends = first.iter().take(2 * BLOCK_BYTES).positions(|byte| *byte == b'}');
+        let ends = first.iter().take(2 * BLOCK_BYTES).positions(|byte| b",]}".contains(byte));
         let shorter =
             ends.filter_map(|end| without_closing(&first[..end])).filter(|line| line.len() < BLOCK_BYTES);
         names.extend(shorter.dedup().map(blake3::hash).map(|line| chain.after([line]).mark_name(line, 0)));
@@ -190,7 +204,9 @@ mod tests {
             names(b"a", &args.input(), &args.options(0), Some(1)),
             ["append:3387aa476b3c5a4f9a8dd9fccc949410.0"]
         );
-        let names = |text: &[u8]| names(text, &args.input(), &args.options(0), None);
+        let names = |text: &[u8]| {
+            names(&marked_texts(text, None, true).concat(), &args.input(), &args.options(0), None)
+        };
         assert_eq!(
             (names(b"a\r\n\r\n1").pop().unwrap().as_str(), flags(&args.input())),
             ("append:8c2acf39de64c3be4816d13b55ec2b5f.0", 3_105_223_676_270_992)
@@ -206,5 +222,11 @@ mod tests {
         ] {
             assert!(names(grown.as_bytes()).contains(names(file.as_bytes()).last().unwrap()), "{file}");
         }
+    }
+
+    #[test]
+    fn a_list_is_also_sought_by_its_lines_and_as_far_as_the_start_of_the_file_has_it() {
+        let texts = marked_texts(b"{\"a\": [\n 1,\n 2", Some(b"[\n 1,\n 23,\n".to_vec()), false);
+        assert_eq!(texts[1..], [&b"[\n 1,\n 2"[..], b"[\n 1,\n 23,\n", b"[1,23,"]);
     }
 }

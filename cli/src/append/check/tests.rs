@@ -213,6 +213,57 @@ async fn a_grown_list_is_recognised_wherever_it_stands() {
     }
 }
 
+/// Rows are added to the last line or on new ones, and the flags change.
+#[tokio::test]
+async fn a_grown_list_is_recognised_in_every_layout() {
+    let shapes = [("LIST", ""), (r#"{"count":COUNT,"items":LIST}"#, "--list=items")];
+    let layouts =
+        [("[", ",", "]"), ("[\n", ",", "\n]"), ("[\r\n  ", ",\r\n  ", "\r\n]"), ("[ ", "\n, ", " ]\n")];
+    for ((shape, list), (open, comma, close), count, last) in
+        itertools::iproduct!(shapes, layouts, [2, 40], [r#"{"n":"$"}"#, "null"])
+    {
+        let cluster = FakeCluster::default();
+        let import = async |rows: &[String], flags: &str| {
+            let text = shape.replace("COUNT", &rows.len().to_string());
+            let text = text.replace("LIST", &format!("{open}{}{close}", rows.join(comma)));
+            import_as(false, &cluster, text.as_bytes(), &format!("{list} --type=T --skip-invalid {flags}"))
+                .await
+        };
+        let mut rows = Vec::from_iter((0..count).map(|n| format!(r#"{{"m":"${n}"}}"#)));
+        rows.push(last.to_owned());
+        import(&rows, "--number=m").await.unwrap();
+        let stored = cluster.events().len();
+        rows.extend((0..50).map(|n| format!(r#"{{"m":"$9{n}"}}"#)));
+        let refusal = import(&rows, "").await.expect_err(&format!("{shape} {open:?} {count} {last}"));
+        assert!(refusal.contains("with other flags"), "{refusal}");
+        import(&rows, "--number=m").await.unwrap();
+        assert_eq!(cluster.events().len(), stored + 50);
+    }
+}
+
+#[tokio::test]
+async fn another_encoding_does_not_hide_a_list() {
+    let file = |rows: usize, padding: &str| {
+        let rows = Vec::from_iter((0..rows).map(|n| format!(r#"{{"n":"${n}",{padding}"name":"Zoë"}}"#)));
+        format!(r#"{{"items":[{}]}}"#, rows.join(",\n"))
+    };
+    let utf_16 = |text: String| Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    for bytes in [
+        file(70, &format!(r#""t":"{}","#, "€".repeat(400))).into_bytes(),
+        file(70, &format!("\n{:9000}", "")).into_bytes(),
+        format!("\u{feff}{}", file(3, "")).into_bytes(),
+        utf_16(format!("\u{feff}{}", file(3, ""))),
+        utf_16(file(3, "")),
+    ] {
+        let cluster = FakeCluster::default();
+        let flags = "--list=items --type=T";
+        import_as(false, &cluster, &bytes, &format!("{flags} --encoding=windows-1252 --number=n"))
+            .await
+            .unwrap();
+        assert!(import_as(false, &cluster, &bytes, flags).await.unwrap_err().contains("with other flags"));
+    }
+}
+
 #[tokio::test]
 async fn times_that_an_earlier_release_has_skipped_do_not_make_a_new_import() {
     let (text, flags) =

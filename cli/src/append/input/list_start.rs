@@ -15,8 +15,8 @@ use super::{
 };
 use crate::exit::CliError;
 
-/// At most `bytes_max` of the first list that is not empty; nothing without such a list. The copy has the encoding of the
-/// file, so that another `--encoding` finds the same bytes.
+/// At most `bytes_max` of the first list that is not empty; nothing without such a list. The copy is cut in the encoding of
+/// the file, so that another `--encoding` finds the same bytes.
 ///
 /// # Errors
 /// The input cannot be opened. The check of the file reports what is wrong with its content.
@@ -27,13 +27,18 @@ pub fn list_start(input: &Input, bytes_max: usize) -> Result<Option<Vec<u8>>, Cl
     let _ = text.by_ref().take(BYTE_ORDER_MARK.len() as u64).read_to_end(&mut head);
     let text = head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&head).chain(text);
     let (place, copy) = (Place::default(), RefCell::new(None));
-    let text = Copying { text: BufReader::new(Counted::new(text, &place)), copy: &copy, bytes_max };
+    let text = BufReader::new(Counted::new(text, &place));
+    let text = Copying { text, copy: &copy, bytes_max: char::MAX_LEN_UTF8 * bytes_max };
     let mut parser = serde_json::Deserializer::from_reader(text);
     let mut first = FirstList { copy: &copy, found: None };
     while (Wrapper::<FirstList<'_>> { values: &mut first, path: Some(path) }).deserialize(&mut parser).is_ok()
     {
     }
-    Ok(first.found.map(|list| input.encoding.encode(&String::from_utf8_lossy(&list)).0.into_owned()))
+    let Some(list) = first.found else { return Ok(None) };
+    let encoding = if input.source.shows_its_encoding()? { encoding_rs::UTF_8 } else { input.encoding };
+    let mut list = encoding.encode(&String::from_utf8_lossy(&list)).0.into_owned();
+    list.truncate(bytes_max);
+    Ok(Some(list))
 }
 
 /// Adds what the parser reads to `copy` once that has begun, and ends when it is full.

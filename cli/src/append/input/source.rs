@@ -63,11 +63,7 @@ impl Source {
     /// Opens it as UTF-8. UTF-16 is told from the first bytes; every other text is in `encoding`.
     pub fn open_text(&self, encoding: &'static Encoding) -> Result<Reader, CliError> {
         let (head, bytes) = peek(self.open()?).map_err(|source| self.unreadable(source))?;
-        let encoding = match head[..] {
-            [0xff, 0xfe] | [1..=0x7f, 0] => UTF_16LE,
-            [0xfe, 0xff] | [0, 1..=0x7f] => UTF_16BE,
-            _ => encoding,
-        };
+        let encoding = utf_16(&head).unwrap_or(encoding);
         if encoding == UTF_8 {
             return Ok(bytes);
         }
@@ -75,8 +71,23 @@ impl Source {
         Ok(Box::new(BufReader::with_capacity(BUFFER_BYTES, decoded)))
     }
 
+    /// Whether its first bytes show UTF-8 or UTF-16, so that `--encoding` has no effect.
+    pub(super) fn shows_its_encoding(&self) -> Result<bool, CliError> {
+        let mut head = Vec::new();
+        self.open()?.take(3).read_to_end(&mut head).map_err(|source| self.unreadable(source))?;
+        Ok(Encoding::for_bom(&head).is_some() || utf_16(&head).is_some())
+    }
+
     fn unreadable(&self, source: io::Error) -> CliError {
         CliError::File { what: "read", path: PathBuf::from(self.label()), source }
+    }
+}
+
+fn utf_16(head: &[u8]) -> Option<&'static Encoding> {
+    match head {
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => Some(UTF_16LE),
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => Some(UTF_16BE),
+        _ => None,
     }
 }
 
