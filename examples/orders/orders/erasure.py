@@ -50,7 +50,9 @@ def _refusals() -> Iterator[None]:
             case v1.InvalidArgument(field="id"):
                 raise Refused("this is not a current preview for this customer: preview again") from error
             case v1.InvalidArgument(field="release"):
-                raise Refused(f"a consumer group or a condition depends on the data: {error}") from error
+                # The message ends with advice for the command line.
+                uses = str(error).rsplit(";", 1)[0]
+                raise Refused(f"a consumer group or a condition depends on the data: {uses}") from error
         raise
 
 

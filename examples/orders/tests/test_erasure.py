@@ -60,7 +60,9 @@ def test_an_erasure_of_data_that_a_group_selects_is_refused_with_the_cause(shop,
     erasure = preview(api)["id"]
     create = ["tidemark", "group", "create", shop.boundary, "shipping", "--query=address exists"]
     subprocess.run([*create, f"--url={shop.address}"], check=True)
-    assert "shipping" in preview(api)["detail"]
+    detail = preview(api)["detail"]
+    assert "shipping" in detail
+    assert "--release" not in detail
     assert confirm(api, erasure) == 409
     assert api.get("/orders/o-1").json()["name"] == "Ann Lee"
 
