@@ -323,7 +323,9 @@ mod storage {
 }
 
 #[test]
-fn a_response_that_gained_a_list_can_still_be_a_key() {
+fn messages_that_gained_a_list_can_still_be_keys() {
     let response = tidemark_proto::v1::GetServerInfoResponse::default;
     assert_eq!(std::collections::HashSet::from([response(), response()]).len(), 1);
+    let request = tidemark_proto::v1::ListScheduledRequest::default;
+    assert_eq!(std::collections::HashSet::from([request(), request()]).len(), 1);
 }

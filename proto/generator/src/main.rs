@@ -179,8 +179,12 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
         .bytes(".")
         .skip_debug(SECRETS)
         .message_attribute(".tidemark.v1.Position", "#[derive(PartialOrd, Ord)]")
-        // prost omits them beside a list of messages, which this one got after it was published (ADR 027).
+        // prost omits them beside a list of messages, which these two got after they were published (ADR 027).
         .message_attribute(".tidemark.v1.GetServerInfoResponse", "#[derive(Eq, Hash)]")
+        .message_attribute(".tidemark.v1.ListScheduledRequest", "#[derive(Eq, Hash)]")
+        // The list of the second is in its query.
+        .message_attribute(".tidemark.v1.Query", "#[derive(Eq, Hash)]")
+        .message_attribute(".tidemark.v1.Criterion", "#[derive(Eq, Hash)]")
         .extern_path(".tidemark.v1.EventBatch", "crate::v1::EventBatch")
         .out_dir(directory(out, "api")?)
         .compile_fds(select(files, &api))?;

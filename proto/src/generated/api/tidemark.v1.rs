@@ -86,6 +86,7 @@ pub struct Observation {
     pub after: ::core::option::Option<Position>,
 }
 /// An event must match at least one criterion. Set `criteria` or `text`.
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Query {
     #[prost(message, repeated, tag = "1")]
@@ -95,6 +96,7 @@ pub struct Query {
     pub text: ::prost::alloc::string::String,
 }
 /// All tags must match.
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Criterion {
     #[prost(message, repeated, tag = "1")]
@@ -9160,6 +9162,7 @@ pub mod leases_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListScheduledRequest {
     #[prost(string, tag = "1")]
