@@ -71,8 +71,11 @@ def check_archive(machine: Container) -> None:
         tidemark archive start; tidemark archive flush
         systemctl stop tidemark; rm -r /var/lib/tidemark/*
         sed -Ei 's/^# (\[cluster)/\1/; s/^# standby = false/standby = true/' /etc/tidemark/tidemark.toml
-        systemctl start tidemark
-        runuser -u tidemark -- tidemark archive promote --config /etc/tidemark/tidemark.toml --yes""")
+        systemctl start tidemark""")
+    promote = "runuser -u tidemark -- tidemark archive promote --config /etc/tidemark/tidemark.toml"
+    previewed = f'preview=$({promote} 2>&1); [[ $preview != *"no standby"* ]]'
+    wait_until("the standby has read the archive", partial(machine.succeeds, previewed))
+    machine.output(f"{promote} --yes")
     wait_until_ready(machine)
     require(machine.output("tidemark count b") == "1", "the unit writes an archive, and runs a standby of it")
 
