@@ -86,7 +86,7 @@ pub async fn promote(
             let level = tip.record().feature_level;
             if level >= FEATURE_LEVEL_SITES {
                 return Err(refused(format!(
-                    "the standby in {dir} needs a release with feature level {level}: restart it with one first"
+                    "the standby in {dir} is still starting, or needs a release with feature level {level}: wait for its /readyz, or restart it with such a release"
                 )));
             }
             warnings.push(
