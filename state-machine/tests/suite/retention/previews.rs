@@ -250,6 +250,10 @@ impl History {
     fn settle(&mut self, index: usize, which: Index, parks: bool) {
         let open = self.open(&self.groups[&index]);
         let Some(&position) = open.get(which.index(open.len().clamp(1, 3))) else { return };
+        self.settle_at(index, position, parks);
+    }
+
+    fn settle_at(&mut self, index: usize, position: Position, parks: bool) {
         let verdict = if parks { Verdict::Park { attempt: 1, reason: String::new() } } else { Verdict::Ack };
         let settlements = vec![Settlement { position, verdict }];
         let groups = vec![GroupSettlements { group: self.life(index), settlements }];
@@ -331,10 +335,24 @@ impl History {
 
     fn rewind(&mut self, index: usize) {
         self.converge();
+        let (visible, parked) = (self.visible(), self.groups[&index].parked.clone());
+        let rewound = Group { of: self.groups[&index].of, ..Group::default() };
+        let again = self.open(&rewound);
+        let lost = parked.iter().filter(|at| visible.contains_key(at) && !again.contains(at)).count();
+        let forgotten = self.backlog(index).count_forgotten(&*self.run.replica.snapshot(), Position::START);
+        assert_eq!(forgotten.unwrap(), lost as u64);
+        // The node refuses such a rewind.
+        if lost > 0 {
+            return;
+        }
         let update = UpdateGroup { rewind_to: Some(Position::START), ..UpdateGroup::of(&self.stored(index)) };
         self.update(update);
-        self.groups.insert(index, Group { of: self.groups[&index].of, ..Group::default() });
-        assert_eq!(self.converge(), BTreeSet::new());
+        self.groups.insert(index, rewound);
+        // A parked event that has expired has only put off the removal of later events, which the group does not match.
+        let expired = parked.iter().find(|at| !visible.contains_key(at));
+        let was_put_off = |at: &Position| expired.is_some_and(|expired| expired < at) && !again.contains(at);
+        let removed = self.converge();
+        assert!(removed.iter().all(was_put_off), "{removed:?}");
     }
 
     fn restore(&mut self, later_ms: u64) {
@@ -454,6 +472,27 @@ fn expired_events_count_against_no_limit() {
     history.pass(5);
     assert_eq!(history.run.trim(), Position::NONE);
     assert_eq!(Vec::from_iter(history.visible().into_keys()), lasting);
+}
+
+#[test]
+fn a_rewind_forgets_a_parked_event_only_once_it_has_expired() {
+    let mut history = History::new();
+    history.limit(RetentionPolicy::default(), true);
+    history.create(0, None, true);
+    history.take(Step::Put(0, 0, 5));
+    let [parked] = Vec::from_iter(history.visible().into_keys())[..] else { panic!() };
+    history.settle_at(0, parked, true);
+    history.change_query(0, Some(1));
+    history.take(Step::Put(0, 0, 0));
+    history.take(Step::Put(1, 0, 0));
+    history.rewind(0);
+    assert_eq!(history.visible().len(), 3);
+
+    history.pass(5);
+    history.converge();
+    assert_eq!(history.visible().len(), 2);
+    history.rewind(0);
+    assert_eq!(Vec::from_iter(history.visible().into_values().map(|event| event.stored.event_type)), ["B"]);
 }
 
 #[test]
