@@ -83,8 +83,11 @@ fn marked_texts(start: &[u8], list: Option<Vec<u8>>, is_csv: bool) -> Vec<Vec<u8
         texts.extend(list_in_start.map(<[u8]>::to_vec));
         texts.push(list);
     }
-    let joined = texts.last().map(|text| lines_of(text).flat_map(<[u8]>::trim_ascii).copied().collect_vec());
-    texts.extend(joined.filter(|text| !is_csv && text.starts_with(b"[")));
+    let lines = texts.last().into_iter().flat_map(|text| lines_of(text)).map(<[u8]>::trim_ascii);
+    let lines = lines.filter(|line| !line.is_empty()).collect_vec();
+    // The mark ends within the first lines, so that a correction further down does not hide the import.
+    let joined = [lines.concat(), lines[..lines.len().min(LINES_MAX)].concat()];
+    texts.extend(joined.into_iter().dedup().filter(|text| !is_csv && text.starts_with(b"[")));
     texts
 }
 

@@ -242,6 +242,36 @@ async fn a_grown_list_is_recognised_in_every_layout() {
 }
 
 #[tokio::test]
+async fn a_correction_after_the_first_lines_does_not_hide_a_list() {
+    let shapes = [("[\nROWS\n]", ""), ("{\"items\":[\nROWS\n]}", "--list=items")];
+    for ((shape, list), comma, changed) in itertools::iproduct!(shapes, [",\n", ",\r\n  "], [63, 300]) {
+        let cluster = FakeCluster::default();
+        let import = async |rows: &[String], flags: &str| {
+            let text = shape.replace("ROWS", &rows.join(comma));
+            import_as(false, &cluster, text.as_bytes(), &format!("{list} --type=T {flags}")).await
+        };
+        let mut rows = Vec::from_iter((0..400).map(|n| format!(r#"{{"m":"${n}"}}"#)));
+        import(&rows, "--number=m").await.unwrap();
+        rows[changed] = r#"{"m":"$1"}"#.to_owned();
+        for rows in [&rows[..], &rows[..changed]] {
+            assert!(import(rows, "").await.unwrap_err().contains("with other flags"));
+        }
+        assert_eq!(cluster.events().len(), 400);
+    }
+}
+
+#[tokio::test]
+async fn a_character_with_two_codes_does_not_hide_a_list() {
+    for encodings in [["windows-1252", "shift_jis"], ["shift_jis", "windows-1252"]] {
+        let (cluster, bytes) =
+            (FakeCluster::default(), b"{\"items\":[{\"name\":\"\xee\xe0\"},{\"name\":\"B\"}]}");
+        let [first, second] = encodings.map(|name| format!("--list=items --type=T --encoding={name}"));
+        import_as(false, &cluster, bytes, &first).await.unwrap();
+        assert!(import_as(false, &cluster, bytes, &second).await.unwrap_err().contains("with other flags"));
+    }
+}
+
+#[tokio::test]
 async fn another_encoding_does_not_hide_a_list() {
     let file = |rows: usize, padding: &str| {
         let rows = Vec::from_iter((0..rows).map(|n| format!(r#"{{"n":"${n}",{padding}"name":"Zoë"}}"#)));

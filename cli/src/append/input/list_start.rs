@@ -6,6 +6,7 @@ use std::{
     io::{self, BufReader, Read},
 };
 
+use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 use serde::de::{DeserializeSeed, Error, IgnoredAny, SeqAccess, Visitor};
 
 use super::{
@@ -21,8 +22,23 @@ use crate::exit::CliError;
 /// # Errors
 /// The input cannot be opened. The check of the file reports what is wrong with its content.
 pub fn list_start(input: &Input, bytes_max: usize) -> Result<Option<Vec<u8>>, CliError> {
+    let Some(list) = read_as(input, input.encoding, bytes_max)? else { return Ok(None) };
+    if input.encoding == UTF_8 || input.encoding.is_single_byte() {
+        return Ok(Some(list));
+    }
+    // Shift_JIS and its like have two codes for some characters. Windows-1252 gives every byte back, but may misread the JSON.
+    let text = input.encoding.decode_without_bom_handling(&list).0;
+    let bytes = read_as(input, WINDOWS_1252, bytes_max)?;
+    Ok(bytes.filter(|bytes| input.encoding.decode_without_bom_handling(bytes).0 == text).or(Some(list)))
+}
+
+fn read_as(
+    input: &Input,
+    encoding: &'static Encoding,
+    bytes_max: usize,
+) -> Result<Option<Vec<u8>>, CliError> {
     let Some(path) = input.mapping.list.as_deref() else { return Ok(None) };
-    let mut text = input.source.open_text(input.encoding)?;
+    let mut text = input.source.open_text(encoding)?;
     let mut head = Vec::new();
     let _ = text.by_ref().take(BYTE_ORDER_MARK.len() as u64).read_to_end(&mut head);
     let text = head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&head).chain(text);
@@ -35,7 +51,7 @@ pub fn list_start(input: &Input, bytes_max: usize) -> Result<Option<Vec<u8>>, Cl
     {
     }
     let Some(list) = first.found else { return Ok(None) };
-    let encoding = if input.source.shows_its_encoding()? { encoding_rs::UTF_8 } else { input.encoding };
+    let encoding = if input.source.shows_its_encoding()? { UTF_8 } else { encoding };
     let mut list = encoding.encode(&String::from_utf8_lossy(&list)).0.into_owned();
     list.truncate(bytes_max);
     Ok(Some(list))
