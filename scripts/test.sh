@@ -420,7 +420,8 @@ securing() { scripts/check/check-securing.py "$(scripts/setup/program-of.sh "${b
 upkeep() {
     local program=$target/release/tidemark
     [ "${PGO:-}" = no ] || program+=-pgo
-    scripts/check/check-upkeep.py "$program" "$(scripts/setup/program-of.sh "${baselines[-1]}")"
+    # The last baseline that cannot read compressed tables.
+    scripts/check/check-upkeep.py "$program" "$(scripts/setup/program-of.sh 588dd32)"
 }
 imports() { scripts/check/check-imports.py --engine sqlite "$built/bin/tidemark"; }
 

@@ -3,7 +3,7 @@
 # docs/adr/027-rust-source-compatibility.md has the rules.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-baseline=${1:-588dd32}
+baseline=${1:-9813c1de}
 commit=$(git rev-parse --verify --quiet "$baseline^{commit}") ||
     { echo "this clone has no commit $baseline: fetch its whole history first (git fetch --unshallow --tags)" >&2; exit 2; }
 # cargo-semver-checks does not follow the re-exports of `node`, so the crates behind it are listed too.

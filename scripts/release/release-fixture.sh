@@ -4,6 +4,7 @@
 #
 #   configuration.toml                   what the nodes were started with
 #   sqlite.tar.gz, rocksdb.tar.gz        data directories: stopped in order, started again, and ended by SIGKILL
+#                                        RocksDB has tables that zstd has compressed, if the program can write them
 #   sqlite.json, rocksdb.json            what commands print about them, by command line
 #   backup.tidemark, export.ndjson.gz    of the first engine, if the program makes them
 #   ENGINE-USER.token                    the valid token of shop and the revoked one of kiosk, if it has users
@@ -41,7 +42,11 @@ entry_bytes = "128 KiB"
 TOML
 
 can() { "$program" help "$@" >/dev/null 2>&1; }
-has_metrics() { "$program" server --config-reference | grep -q '^### `metrics.listen`'; }
+has_setting() { "$program" server --config-reference | grep "^### \`$1\`" >/dev/null; }
+has_metrics() { has_setting metrics.listen; }
+compresses() { has_setting storage.compress_above_bytes; }
+if compresses; then printf '\n[storage]\ncompress_above_bytes = "1 KiB"\n' >>"$out/configuration.toml"; fi
+
 start() {
     local arguments=(--config "$out/configuration.toml" --data-dir "$work/data" --engine "$1" --listen "$TIDEMARK_URL")
     if has_metrics; then arguments+=(--metrics-listen "$metrics"); fi
@@ -165,6 +170,13 @@ with Client(Options.from_environment()) as client, request_context(correlation_i
 PYTHON
     (cd "$work" && "$scripts/../../clients/python/tasks" run react.py)
 }
+# A node begins to compress once it has table files. The second scrub rewrites those of the first.
+compress() {
+    "$program" cluster scrub --full --wait
+    "$program" cluster scrub --full --wait
+}
+# Looks for the number with which each frame of zstd begins.
+has_compressed_tables() { LC_ALL=C grep -rqaP --include='*.sst' '\x28\xb5\x2f\xfd' "$work/data"; }
 print() { # a command line whose output later programs must repeat
     printf '%s"%s":[%s]' "$comma" "$*" "$("$program" "$@" | paste -sd,)"
     comma=,
@@ -218,6 +230,7 @@ for engine in sqlite rocksdb; do
         "$program" boundary create scans
         scan
     fi >/dev/null
+    if [ "$engine" = rocksdb ] && compresses; then compress; fi >/dev/null
     end TERM
 
     start "$engine"
@@ -278,6 +291,10 @@ for engine in sqlite rocksdb; do
     if has_metrics; then curl -sf "http://$metrics/metrics" | grep '^# TYPE' | sort >"$out/metrics.txt"; fi
     if can group; then "$program" boundary delete gone --confirm gone --wait 0 >/dev/null; fi
     end KILL
+    if [ "$engine" = rocksdb ] && compresses && ! has_compressed_tables; then
+        echo "RocksDB has no compressed table" >&2
+        exit 1
+    fi
     tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner -cz -f "$out/$engine.tar.gz" data
 done
 ls -l "$out" >&2

@@ -19,8 +19,14 @@ use crate::support::{PATIENCE, own_host};
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Programs that wrote fixtures, and whether they had groups, backups, metrics and the like.
-const RELEASES: [(&str, bool); 5] =
-    [("5b369be", false), ("50a98eb", true), ("8900afc", true), ("2d6b887", true), ("588dd32", true)];
+const RELEASES: [(&str, bool); 6] = [
+    ("5b369be", false),
+    ("50a98eb", true),
+    ("8900afc", true),
+    ("2d6b887", true),
+    ("588dd32", true),
+    ("9813c1de", true),
+];
 
 fn fixtures(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/releases").join(release)
@@ -312,6 +318,19 @@ fn a_directory_with_sqlite_opens() {
 #[test]
 fn a_directory_with_rocksdb_opens() {
     a_directory_opens("rocksdb");
+}
+
+#[test]
+fn a_directory_with_rocksdb_has_compressed_tables() {
+    const ZSTD_FRAME: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+    let has_zstd = |release: &str| {
+        let archive = fixtures(release).join("rocksdb.tar.gz");
+        let tables = Command::new("tar").arg("-xzOf").arg(archive).args(["--wildcards", "*.sst"]).output();
+        let tables = tables.expect("tar runs");
+        assert!(tables.status.success(), "{release} has no tables");
+        tables.stdout.windows(ZSTD_FRAME.len()).any(|bytes| bytes == ZSTD_FRAME)
+    };
+    assert!(has_zstd("9813c1de") && !has_zstd("588dd32"));
 }
 
 #[test]

@@ -57,11 +57,26 @@ def check(drill: Drill) -> None:
             for base in expected["bases"]:
                 restored = site.restore(f"--base={base}", f"--data-dir=from-{base}")
                 assert restored["digest"] == expected["digest"], (site.name, base, restored)
+        if expected.get("shares_parts"):
+            check_shared_parts(drill, fixture, expected["bases"])
+
+
+def check_shared_parts(drill: Drill, fixture: Path, bases: list[int]) -> None:
+    """Shows that the last base has parts of the first: without those, it cannot be restored."""
+    copy = shutil.copytree(fixture, drill.directory / f"{fixture.name}-without-parts")
+    for part in copy.glob(f"0/parts/{bases[0]:020}-*/[0-9]*"):
+        part.unlink()
+    site = drill.site(f"{fixture.name}-shared", 1, {"archive.url": copy, "archive.key_file": copy / "test.key"})
+    site.restore_fails(f"--base={bases[-1]}", saying=f"parts/{bases[0]:020}-")
 
 
 def write(drill: Drill, to: Path) -> None:
-    site = drill.primary()
+    site = drill.primary(settings={"archive.part_bytes": "4 KiB"})
     site.put("n=1")
+    # These events fill a few parts and never change, so the bases share them.
+    site.run("boundary", "create", "history")
+    history = (json.dumps({"event_type": "Noted", "data": {"note": note}}) + "\n" for note in range(100))
+    site.run("append", "history", "-", typed="".join(history))
     site.start_archive()
     (site.directory / "schemas.json").write_text(json.dumps(SCHEMAS))
     orders = (json.dumps({"event_type": "Placed", "data": {"order": order}}) + "\n" for order in range(10, 20))
@@ -91,7 +106,8 @@ def write(drill: Drill, to: Path) -> None:
     site.flush()
     site.kill()
     assert site.verify()["bases"] == len(drill.bases())
-    expected = {"bases": drill.bases(), "digest": drill.site("restored").restore()["digest"]}
+    expected = {"bases": drill.bases(), "digest": drill.site("restored").restore()["digest"], "shares_parts": True}
     shutil.copytree(drill.archive, to)
     shutil.copyfile(drill.key_file, to / "test.key")
     (to / "expected.json").write_text(json.dumps(expected) + "\n")
+    check_shared_parts(drill, to, drill.bases())
