@@ -49,6 +49,13 @@ rocksdb-lib: ## Compiles RocksDB once for this machine (about 10 CPU-minutes)
 
 ##@ Test
 
+quick: suites = $(notdir $(wildcard $(CRATE)/tests/integration $(CRATE)/tests/suite))
+quick: ## Runs the unit and integration tests of one crate, and compiles incrementally (CRATE=raft FILTER=snapshot)
+	$(if $(wildcard $(CRATE)/src/lib.rs),,$(error name the folder of a crate: make quick CRATE=raft FILTER=snapshot))
+	@scripts/system-packages.sh base
+	CARGO_INCREMENTAL=1 PROPERTY_CASES_PERCENT=$(or $(PROPERTY_CASES_PERCENT),10) \
+	  cargo test --locked --manifest-path $(CRATE)/Cargo.toml --lib $(suites:%=--test %) -- $(FILTER)
+
 test: ## Runs the integration tests on SQLite, with three-node clusters; needs only Rust and a C compiler
 lint: ## Checks formatting, lints, documentation, generated code and dependencies
 test-rust: ## Runs all Rust tests on both engines
