@@ -8,6 +8,7 @@ mod consensus;
 mod consumer_groups;
 mod contexts;
 mod leases;
+pub mod liveness;
 mod reads;
 mod retention;
 mod saves;
@@ -158,7 +159,8 @@ mod tests {
         let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/invariants");
         let entries = |folder| std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
         let mut files: Vec<String> = entries(directory)
-            .filter(|path| path.is_dir())
+            // The rules of liveness judge more than a history, and are in no list.
+            .filter(|path| path.is_dir() && !path.ends_with("liveness"))
             .flat_map(entries)
             .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
             .filter(|name| name != "mod")
