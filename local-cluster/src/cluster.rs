@@ -59,19 +59,23 @@ struct NodeProcess {
     host: Host,
     client_port: ReservedPort,
     peer_port: ReservedPort,
+    metrics_port: Option<ReservedPort>,
+    /// They replace the cluster's flags of the same names.
+    flags: Vec<String>,
     variables: Vec<(String, String)>,
     child: Option<Child>,
 }
 
 impl NodeProcess {
     fn new(joins: bool) -> Result<Self, ProcessError> {
-        let port = || ReservedPort::among(PORTS).ok_or(ProcessError::NoPort);
         Ok(Self {
             joins,
             program: None,
             host: Host::default(),
-            client_port: port()?,
-            peer_port: port()?,
+            client_port: reserve_port()?,
+            peer_port: reserve_port()?,
+            metrics_port: None,
+            flags: Vec::new(),
             variables: Vec::new(),
             child: None,
         })
@@ -90,6 +94,7 @@ pub struct Cluster {
     initial_members: Option<String>,
     last_id: u64,
     joins_at_peer_addresses: bool,
+    serves_metrics: bool,
     /// Counts the starts of nodes, if they alternate their threads.
     turn: Option<u64>,
 }
@@ -107,6 +112,7 @@ impl Cluster {
             initial_members: None,
             last_id: options.nodes,
             joins_at_peer_addresses: false,
+            serves_metrics: false,
             turn: None,
             options,
         })
@@ -114,7 +120,8 @@ impl Cluster {
 
     /// Adds a node that joins the others when it starts, and returns its id: the cluster assigns ids in order.
     pub fn add(&mut self, host: Host) -> Result<u64, ProcessError> {
-        let node = NodeProcess { host, ..NodeProcess::new(true)? };
+        let metrics_port = self.serves_metrics.then(reserve_port).transpose()?;
+        let node = NodeProcess { host, metrics_port, ..NodeProcess::new(true)? };
         self.last_id += 1;
         self.nodes.insert(self.last_id, node);
         Ok(self.last_id)
@@ -123,6 +130,21 @@ impl Cluster {
     /// New nodes join at an address for members, as they must where those have certificates or enforce access.
     pub fn join_at_peer_addresses(&mut self) {
         self.joins_at_peer_addresses = true;
+    }
+
+    /// Gives every node an [address for metrics and probes](Self::metrics_address), from its next start on.
+    pub fn serve_metrics(&mut self) -> Result<(), ProcessError> {
+        self.serves_metrics = true;
+        for node in self.nodes.values_mut().filter(|node| node.metrics_port.is_none()) {
+            node.metrics_port = Some(reserve_port()?);
+        }
+        Ok(())
+    }
+
+    /// `host:port` of a node's `/metrics`, `/livez` and `/readyz`. Nothing before [`serve_metrics`](Self::serve_metrics).
+    pub fn metrics_address(&self, id: u64) -> Option<String> {
+        let node = self.node(id);
+        node.metrics_port.as_ref().map(|port| format!("{}:{port}", node.host.address))
     }
 
     /// From now on, each node that starts gets the other [arrangement of threads](crate::threads_in_turn) than the one before.
@@ -174,7 +196,9 @@ impl Cluster {
             flags.extend([format!("--node-id={id}"), format!("--initial-members={members}")]);
         }
         flags.push(format!("--id-token={}", self.options.directory.display()));
-        flags.extend(self.options.arguments.iter().cloned());
+        let own = &self.node(id).flags;
+        let is_replaced = |common: &String| own.iter().any(|flag| flag_name(flag) == flag_name(common));
+        flags.extend(self.options.arguments.iter().filter(|common| !is_replaced(common)).chain(own).cloned());
         flags
     }
 
@@ -186,6 +210,12 @@ impl Cluster {
     /// Gives a node another `tidemark` binary than the others, from its next start on.
     pub fn set_program(&mut self, id: u64, program: PathBuf) {
         self.node_mut(id).program = Some(program);
+    }
+
+    /// Gives a node flags of its own, from its next start on. Each has the form `--name=value`, and replaces a flag of that
+    /// form and name among the cluster's arguments.
+    pub fn set_flags(&mut self, id: u64, flags: impl IntoIterator<Item = String>) {
+        self.node_mut(id).flags = flags.into_iter().collect();
     }
 
     /// Gives a node environment variables beside those of this process, from its next start on.
@@ -210,6 +240,7 @@ impl Cluster {
             .arg("server")
             .args(["--listen", &self.client_address(id)])
             .arg("--stop-with-stdin")
+            .args(self.metrics_address(id).map(|address| format!("--metrics-listen={address}")))
             .args(data_flags)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -346,6 +377,14 @@ impl std::fmt::Debug for Cluster {
     }
 }
 
+fn reserve_port() -> Result<ReservedPort, ProcessError> {
+    ReservedPort::among(PORTS).ok_or(ProcessError::NoPort)
+}
+
+fn flag_name(flag: &str) -> &str {
+    flag.split_once('=').map_or(flag, |(name, _value)| name)
+}
+
 fn initial_members(nodes: &BTreeMap<u64, NodeProcess>) -> String {
     let founders = nodes.iter().filter(|(_, node)| !node.joins);
     founders.map(|(id, node)| format!("{id}={}", node.peer_address())).collect::<Vec<_>>().join(",")
@@ -391,6 +430,21 @@ mod tests {
         let mut has = |id, flag: &str| cluster.data_flags(id).iter().any(|given| given.starts_with(flag));
         assert!(has(3, "--node-id=3") && !has(3, "--join="));
         assert!(has(4, "--join=") && has(4, "--peer-listen=") && !has(4, "--node-id="));
+    }
+
+    #[test]
+    fn a_flag_of_one_node_replaces_that_of_the_cluster() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = ClusterOptions {
+            program: "tidemark".into(),
+            directory: directory.path().to_owned(),
+            nodes: 2,
+            arguments: vec!["--raft-heartbeat-ms=50".to_owned(), "--insecure".to_owned()],
+        };
+        let mut cluster = Cluster::new(options).unwrap();
+        cluster.set_flags(1, ["--raft-heartbeat-ms=70".to_owned()]);
+        assert_eq!(cluster.data_flags(1)[4..], ["--insecure", "--raft-heartbeat-ms=70"]);
+        assert_eq!(cluster.data_flags(2)[4..], ["--raft-heartbeat-ms=50", "--insecure"]);
     }
 
     #[tokio::test]
