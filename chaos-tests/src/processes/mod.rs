@@ -1,7 +1,7 @@
 //! Tests on real server processes: one module per command of `chaos`.
 //!
 //! The commands share `servers` (starts clusters), `nodes` (connects workloads), `process` (signals and `/proc`),
-//! `machine` (disks and clocks), `proxy` (delays and cuts), `writers` (load), `measure` and `verify` (reads everything back).
+//! `machine` (disks, clocks and links), `proxy` (delays and cuts), `writers` (load), `measure` and `verify` (reads everything back).
 
 pub mod boundaries;
 pub mod catalog;
@@ -62,6 +62,9 @@ pub enum Error {
     /// NATS or its proxy could not be run.
     #[error("run nats-server: {0}")]
     Nats(#[source] std::io::Error),
+    /// A proxy could not listen.
+    #[error("start a proxy: {0}")]
+    Proxy(#[source] std::io::Error),
     /// Hosts for the nodes could not be made, or messages not be dropped.
     #[error(transparent)]
     Hosts(#[from] run::HostsError),

@@ -2,6 +2,7 @@
 //! clients, and checks their history with the invariants of the simulation.
 
 pub(super) mod archive;
+mod deep_proxy;
 mod export;
 mod fault_injector;
 mod hosts;
@@ -11,6 +12,9 @@ mod page;
 mod report;
 mod round;
 pub(super) mod security;
+mod sizes;
+mod trial;
+mod watch;
 
 use std::{path::PathBuf, process::ExitCode, time::Duration};
 
@@ -20,13 +24,18 @@ use tidemark_client::Client;
 use tidemark_local_cluster::{Cluster, Keep, Scratch};
 use tokio::time::Instant;
 
-use self::{fault_injector::FaultInjector, hosts::Hosts, nemesis::Nemesis, report::Report, round::Round};
+use self::{
+    fault_injector::FaultInjector,
+    hosts::Hosts,
+    nemesis::Nemesis,
+    report::Report,
+    round::Round,
+    sizes::{Cargo, Sizes},
+    trial::Plan,
+};
 use super::{
     Error,
-    machine::{
-        disks::{Disks, SMALL},
-        other_clock::OtherClock,
-    },
+    machine::{disks::Disks, other_clock::OtherClock, wire::Wire},
     servers::{self, PATIENCE, client_of_all, say},
 };
 
@@ -68,6 +77,9 @@ pub struct Args {
     /// What breaks; several, separated by commas, overlap.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "kill")]
     nemesis: Vec<Nemesis>,
+    /// What has to cross a slow, lossy or long link, or a proxy between members. Follows from the seed if not given.
+    #[arg(long, value_enum)]
+    cargo: Option<Cargo>,
     /// Starts new rounds for this many seconds. A round takes about 30.
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..))]
     time: u64,
@@ -80,7 +92,8 @@ pub struct Args {
     /// Nodes of the cluster.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=9))]
     nodes: u64,
-    /// Whether a slow recovery of writes fails the run. Times mean little on a busy machine.
+    /// Whether a slow recovery of writes fails the run. Times mean little on a busy machine, so `report` fails it
+    /// only for a standstill, or for a false status that lasts.
     #[arg(long, value_enum, default_value_t = servers::TimeLimits::Enforce)]
     time_limits: servers::TimeLimits,
     /// Chooses what clients do and what breaks when; drawn if not given.
@@ -111,7 +124,8 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
     // The network between hosts of their own is as private as loopback.
     let mut arguments = if needs_hosts || args.secure { vec!["--insecure"] } else { Vec::new() };
     let needs_disks = args.nemesis.iter().any(|nemesis| nemesis.needs_disks());
-    arguments.extend(SMALL.iter().filter(|_| needs_disks));
+    let plan = plan(&args, seed, needs_disks);
+    arguments.extend(plan.sizes.flags());
     arguments.extend(args.fault.arguments());
     let certificates = Scratch::new(None, "certificates", Keep::Remove)?;
     let securing = security::arguments(certificates.path());
@@ -122,7 +136,10 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
     arguments.extend(archiving.iter().map(String::as_str));
     let (mut cluster, scratch) = args.servers.prepare(args.nodes, &arguments)?;
     cluster.alternate_threads();
-    let hosts = needs_hosts.then(|| Hosts::new(args.nodes)).transpose()?;
+    cluster.serve_metrics()?;
+    let needs_wire = args.nemesis.iter().any(|nemesis| nemesis.needs_wire());
+    let wire = needs_wire.then(|| Wire::start(scratch.path())).transpose().map_err(HostsError::Wire)?;
+    let hosts = needs_hosts.then(|| Hosts::new(args.nodes, wire)).transpose()?;
     for id in 1..=args.nodes {
         if let Some(hosts) = &hosts {
             cluster.set_host(id, hosts.host(id));
@@ -147,7 +164,7 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
         archive::start(&client).await?;
     }
     let (nemeses, seed_of_faults) = (args.nemesis.clone(), random.random());
-    let mut injector = FaultInjector::new(nemeses, seed_of_faults, hosts, disks, clock, client.clone());
+    let mut injector = FaultInjector::new(nemeses, plan, seed_of_faults, hosts, disks, clock, client.clone());
     let rounds = rounds(&args, &archiving, random, &mut cluster, &client, &mut injector).await;
     cluster.kill_all().await?;
     let report = rounds.map(|rounds| Report::new(&args, seed, rounds));
@@ -166,6 +183,20 @@ async fn run(mut args: Args, seed: u64) -> Result<Vec<String>, Error> {
         say(&format!("report: {}", directory.join("index.html").display()));
     }
     Ok(report.problems)
+}
+
+/// Chooses the cargo, and the limits under which it comes about.
+fn plan(args: &Args, seed: u64, needs_disks: bool) -> Plan {
+    let cargos = <Cargo as clap::ValueEnum>::value_variants();
+    let cargo = args.cargo.unwrap_or(cargos[(seed % cargos.len() as u64) as usize]);
+    let ships_snapshots =
+        cargo == Cargo::Snapshot && args.nemesis.iter().any(|nemesis| nemesis.ships_cargo());
+    let sizes = match (needs_disks, ships_snapshots) {
+        (true, _) => Sizes::Small,
+        (false, true) => Sizes::ShortLog,
+        (false, false) => Sizes::Default,
+    };
+    Plan { cargo, sizes, tolerance: args.time_limits.tolerance() }
 }
 
 /// New rounds as long as there is time and nothing is wrong.
@@ -188,6 +219,9 @@ async fn rounds(
             round.problems.push(error.to_string());
         }
         say(&format!("round {number}: {}", round.shown()));
+        for fault in round.faults.iter().filter(|fault| fault.nemesis.long_fault().is_some()) {
+            say(&format!("  {}: {}, for {:.1?}", fault.nemesis, fault.what, fault.ended - fault.began));
+        }
         let is_good = round.problems.is_empty();
         rounds.push(round);
         if !is_good {

@@ -6,6 +6,7 @@ use tidemark_client::{Client, Discovery, Options, v1};
 use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
 
 use super::{Error, machine::command, program, run::security::secured};
+use crate::invariants::liveness::Tolerance;
 
 /// How long anything may take.
 pub(super) const PATIENCE: Duration = Duration::from_secs(120);
@@ -115,6 +116,14 @@ pub(super) enum TimeLimits {
 }
 
 impl TimeLimits {
+    /// What the rules of liveness leave to the machine.
+    pub(super) fn tolerance(self) -> Tolerance {
+        match self {
+            Self::Enforce => Tolerance::STRICT,
+            Self::Report => Tolerance::BUSY_MACHINE,
+        }
+    }
+
     /// Whether a time, or that something never came, is a problem.
     pub(super) fn too_late(self, time: Option<Duration>, limit: Duration) -> bool {
         match self {

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::{nemesis::Fault, round::Round};
 use crate::history::{Append, Handled, Lookup, Observation, Outcome, Query, Read, Said, SeenEvent, Tag};
+use crate::invariants::liveness::{Account, Poll, Transfer};
 
 /// What happened in a round, one operation or fault each.
 pub(super) fn lines(number: usize, round: &Round) -> impl Iterator<Item = Value> {
@@ -17,6 +18,8 @@ pub(super) fn lines(number: usize, round: &Round) -> impl Iterator<Item = Value>
         .chain(history.reads.iter().map(read))
         .chain(history.lookups.iter().map(lookup))
         .chain(steps)
+        .chain(round.transfers.iter().map(transfer))
+        .chain(round.polls.iter().flat_map(poll))
         .chain([log(history.final_events())])
         .map(move |mut line| {
             line["round"] = number.into();
@@ -28,6 +31,26 @@ fn fault(fault: &Fault) -> Value {
     json!({
         "kind": "fault", "nemesis": fault.nemesis, "what": fault.what,
         "began_us": micros(fault.began), "ended_us": micros(fault.ended),
+    })
+}
+
+fn transfer(Transfer { what, needs, took, is_done }: &Transfer) -> Value {
+    json!({"kind": "transfer", "what": what, "needs_us": micros(*needs), "took_us": micros(*took), "done": is_done})
+}
+
+fn poll(poll: &Poll) -> impl Iterator<Item = Value> {
+    poll.nodes.iter().map(|(node, Account { status, is_ready, alerts })| {
+        let status = status.as_ref().map(|status| {
+            let problems = status.problems.iter().map(|one| format!("{:?}: {}", one.severity, one.what));
+            json!({
+                "term": status.term, "log": status.log_index, "committed": status.committed_index,
+                "applied": status.applied_index, "problems": Value::from_iter(problems),
+            })
+        });
+        json!({
+            "kind": "poll", "node": node, "began_us": micros(poll.during.start), "ended_us": micros(poll.during.end),
+            "status": status, "ready": is_ready, "alerts": alerts,
+        })
     })
 }
 

@@ -18,8 +18,11 @@ use super::{
     hosts::Hosts,
     members::{self, Replacement},
     nemesis::{Fault, Nemesis},
+    trial::{Plan, Trial},
+    watch::Watch,
 };
 use crate::{
+    invariants::liveness::{Part, Transfer},
     processes::{
         Error,
         machine::{disks::Disks, other_clock::OtherClock},
@@ -49,9 +52,16 @@ const UNHEALTHY_FOR: Duration = Duration::from_secs(9);
 /// The largest error of a node's clock.
 const CLOCK_MS_MAX: i64 = 600_000;
 
+/// How long the clients of a round work.
+const ROUND: Duration = Duration::from_secs(20);
+
+/// With long faults a round lasts this much longer, and they begin only within this time.
+const LONG_FAULTS_BEGIN_WITHIN: Duration = Duration::from_secs(10);
+
 /// Injects the faults that a seed chooses.
 pub(super) struct FaultInjector {
     nemeses: Vec<Nemesis>,
+    pub(super) plan: Plan,
     random: SmallRng,
     hosts: Option<Hosts>,
     disks: Option<Disks>,
@@ -59,6 +69,8 @@ pub(super) struct FaultInjector {
     client: Client,
     open: Vec<Open>,
     faults: Vec<Fault>,
+    /// What the rule of progress is to judge.
+    pub(super) transfers: Vec<Transfer>,
     /// What a fault must not have caused.
     pub(super) problems: Vec<String>,
 }
@@ -66,6 +78,7 @@ pub(super) struct FaultInjector {
 impl FaultInjector {
     pub(super) fn new(
         nemeses: Vec<Nemesis>,
+        plan: Plan,
         seed: u64,
         hosts: Option<Hosts>,
         disks: Option<Disks>,
@@ -75,6 +88,7 @@ impl FaultInjector {
         let random = SmallRng::seed_from_u64(seed);
         Self {
             nemeses,
+            plan,
             random,
             hosts,
             disks,
@@ -82,11 +96,23 @@ impl FaultInjector {
             client,
             open: Vec::new(),
             faults: Vec::new(),
+            transfers: Vec::new(),
             problems: Vec::new(),
         }
     }
 
-    /// Works until `until`, then repairs everything and waits until all nodes answer. Gives what was broken meanwhile.
+    /// How long the clients of a round work.
+    pub(super) fn round_length(&self) -> Duration {
+        let has_long_faults = self.nemeses.iter().any(|nemesis| nemesis.long_fault().is_some());
+        if has_long_faults { ROUND + LONG_FAULTS_BEGIN_WITHIN } else { ROUND }
+    }
+
+    /// The parts of nodes that it may break.
+    pub(super) fn unsound_parts(&self) -> Vec<Part> {
+        self.nemeses.iter().filter_map(|nemesis| nemesis.breaks()).collect()
+    }
+
+    /// Works until `until`, then repairs everything and waits until all nodes have caught up. Gives what was broken meanwhile.
     ///
     /// Where nothing is broken, the next fault waits until a save of `load` goes through: how long saves stand still is then due
     /// to one fault, and not to one after another.
@@ -95,6 +121,7 @@ impl FaultInjector {
         cluster: &mut Cluster,
         processes: &Processes,
         load: &Load,
+        watch: &Watch,
         until: Instant,
     ) -> Result<Vec<Fault>, Error> {
         // With several kinds they overlap.
@@ -107,19 +134,67 @@ impl FaultInjector {
                 load.acknowledged(WELL_WITHIN).await;
             }
             if self.open.len() < most && (self.open.is_empty() || self.random.random_bool(0.5)) {
-                self.strike(cluster, processes).await?;
+                let nemesis = *self.nemeses.choose(&mut self.random).expect("the command line asks for one");
+                match nemesis.long_fault() {
+                    None => self.strike(nemesis, cluster, processes).await?,
+                    Some(long_fault) if Instant::now() + ROUND < until => {
+                        self.make_whole(cluster, processes, load, watch).await?;
+                        let fault =
+                            self.trial(cluster, processes, load, watch).run(nemesis, long_fault).await?;
+                        self.faults.push(fault);
+                    }
+                    // It would outlast the clients.
+                    Some(_) => {}
+                }
             } else {
                 self.repair(cluster, processes).await?;
             }
+            watch.follow(cluster);
         }
+        self.make_whole(cluster, processes, load, watch).await?;
+        Ok(std::mem::take(&mut self.faults))
+    }
+
+    /// Repairs everything, and waits until appends commit and all nodes have caught up.
+    async fn make_whole(
+        &mut self,
+        cluster: &mut Cluster,
+        processes: &Processes,
+        load: &Load,
+        watch: &Watch,
+    ) -> Result<(), Error> {
         while !self.open.is_empty() {
             self.repair(cluster, processes).await?;
         }
+        watch.follow(cluster);
         for id in cluster.ids() {
             cluster.wait_ready(id, PATIENCE).await?;
         }
         cluster.wait_leader(PATIENCE).await?;
-        Ok(std::mem::take(&mut self.faults))
+        self.trial(cluster, processes, load, watch).recover().await;
+        Ok(())
+    }
+
+    fn trial<'a>(
+        &'a mut self,
+        cluster: &'a mut Cluster,
+        processes: &'a Processes,
+        load: &'a Load,
+        watch: &'a Watch,
+    ) -> Trial<'a> {
+        let Self { plan, hosts, client, random, transfers, problems, .. } = self;
+        Trial {
+            plan: *plan,
+            cluster,
+            hosts: hosts.as_mut(),
+            client,
+            processes,
+            load,
+            watch,
+            random,
+            transfers,
+            problems,
+        }
     }
 
     fn any_node(&mut self, cluster: &Cluster) -> u64 {
@@ -140,8 +215,13 @@ impl FaultInjector {
         info.is_ok_and(|info| info.is_ok_and(|info| info.members.iter().all(has_caught_up)))
     }
 
-    async fn strike(&mut self, cluster: &mut Cluster, processes: &Processes) -> Result<(), Error> {
-        let nemesis = *self.nemeses.choose(&mut self.random).expect("the command line asks for one");
+    /// Injects a short fault.
+    async fn strike(
+        &mut self,
+        nemesis: Nemesis,
+        cluster: &mut Cluster,
+        processes: &Processes,
+    ) -> Result<(), Error> {
         let victim = self.victim(cluster).await;
         let others_than =
             |victim: u64| -> Vec<u64> { cluster.ids().into_iter().filter(|id| *id != victim).collect() };
@@ -275,11 +355,19 @@ impl FaultInjector {
             Nemesis::Membership => {
                 self.change_members(victim, &mut holds.replacement, cluster, processes).await?
             }
+            long => unreachable!("{long} is run as a trial"),
         };
         self.cut(&holds.cuts)?;
         self.open.iter_mut().for_each(|open| open.is_alone = false);
         if holds == Holds::default() {
-            self.faults.push(Fault { nemesis, what, began, ended: processes.now(), is_alone });
+            self.faults.push(Fault {
+                nemesis,
+                what,
+                began,
+                ended: processes.now(),
+                is_alone,
+                delay: Duration::ZERO,
+            });
         } else {
             self.open.push(Open { nemesis, what, began, is_alone, holds });
         }

@@ -1,8 +1,19 @@
 //! Gives each node its own Linux network namespace on one bridge, so that messages between nodes can be dropped.
+//! With a [`Wire`], they also pass links that can be made bad. Clients always use the bridge.
 
-use std::{collections::BTreeMap, io, net::Ipv4Addr, process::Stdio};
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{Ipv4Addr, SocketAddr},
+    process::Stdio,
+};
 
 use tidemark_local_cluster::Host;
+
+use crate::{invariants::liveness::Link, processes::machine::wire::Wire};
+
+/// A black hole drops larger packets, as an overlay network does whose MTU is set too high.
+const BLACK_HOLE_BYTES: u16 = 1_400;
 
 /// Why hosts could not be made, or messages not be dropped.
 #[derive(Debug, thiserror::Error)]
@@ -24,6 +35,9 @@ pub enum HostsError {
         /// What it wrote to standard error.
         said: String,
     },
+    /// The program that carries the packets of bad links has failed. It has said why on standard error.
+    #[error("run the links between hosts: {0}; they need a C compiler, root and /dev/net/tun")]
+    Wire(#[source] io::Error),
 }
 
 /// The hosts. They go when this is dropped.
@@ -33,14 +47,15 @@ pub(super) struct Hosts {
     /// The third byte of all addresses is the second one of these.
     subnet: [u8; 2],
     hosts: BTreeMap<u64, String>,
+    wire: Option<Wire>,
 }
 
 impl Hosts {
     /// Makes hosts with the ids from 1.
-    pub(super) fn new(count: u64) -> Result<Self, HostsError> {
+    pub(super) fn new(count: u64, wire: Option<Wire>) -> Result<Self, HostsError> {
         let mark = format!("tm{:06x}", rand::random::<u32>() >> 8);
         let subnet = [rand::random::<u8>() | 0x80, rand::random()];
-        let mut hosts = Self { mark, subnet, hosts: BTreeMap::new() };
+        let mut hosts = Self { mark, subnet, hosts: BTreeMap::new(), wire };
         let bridge = hosts.mark.clone();
         ip(&["link", "add", &bridge, "type", "bridge"])?;
         ip(&["addr", "add", &format!("{}/24", hosts.address(0)), "dev", &bridge])?;
@@ -59,7 +74,10 @@ impl Hosts {
         let address = format!("{}/24", self.address(id));
         ip(&["-n", &namespace, "addr", "add", &address, "dev", "eth0"])?;
         ip(&["-n", &namespace, "link", "set", "eth0", "up"])?;
-        ip(&["-n", &namespace, "link", "set", "lo", "up"])
+        ip(&["-n", &namespace, "link", "set", "lo", "up"])?;
+        let address = self.address(id);
+        let Some(wire) = &mut self.wire else { return Ok(()) };
+        wire.attach(address, &format!("/run/netns/{namespace}")).map_err(HostsError::Wire)
     }
 
     /// Of a host; 0: of this one.
@@ -111,6 +129,52 @@ impl Hosts {
             self.filter(to, &Vec::from_iter(rule.split(' ')))?;
         }
         Ok(())
+    }
+
+    /// Changes the link between a host and all others.
+    pub(super) fn set_link(&mut self, id: u64, link: Link) -> Result<(), HostsError> {
+        self.wire().set(id, link, None).map_err(HostsError::Wire)
+    }
+
+    /// Lets the link of a host drop all large packets, without telling their senders.
+    pub(super) fn open_black_hole(&mut self, id: u64) -> Result<(), HostsError> {
+        self.wire().set(id, Link::default(), Some(BLACK_HOLE_BYTES)).map_err(HostsError::Wire)
+    }
+
+    /// Undoes that.
+    pub(super) fn close_black_hole(&mut self, id: u64) -> Result<(), HostsError> {
+        self.set_link(id, Link::default())
+    }
+
+    fn wire(&mut self) -> &mut Wire {
+        self.wire.as_mut().expect("it is started when a nemesis needs it")
+    }
+
+    /// Leads a host's new connections to `target`, a `host:port`, to `proxy` instead, and resets those that it has.
+    pub(super) fn divert(&self, from: u64, target: &str, proxy: SocketAddr) -> Result<(), HostsError> {
+        self.change_diversion("-A", from, target, proxy)
+    }
+
+    /// Undoes one diversion. Connections through the proxy last until that ends them.
+    pub(super) fn undivert(&self, from: u64, target: &str, proxy: SocketAddr) -> Result<(), HostsError> {
+        self.change_diversion("-D", from, target, proxy)
+    }
+
+    /// The filter sees a packet after its address was translated, so it rejects only those of earlier connections.
+    fn change_diversion(
+        &self,
+        change: &str,
+        from: u64,
+        target: &str,
+        proxy: SocketAddr,
+    ) -> Result<(), HostsError> {
+        let (host, port) = target.rsplit_once(':').expect("an address has a port");
+        let packets = format!("{change} OUTPUT -d {host} -p tcp --dport {port}");
+        let translation = format!("-t nat {packets} -j DNAT --to-destination {proxy}");
+        let rejection = format!("{packets} ! --syn -j REJECT --reject-with tcp-reset");
+        [translation, rejection]
+            .iter()
+            .try_for_each(|rule| self.filter(from, &Vec::from_iter(rule.split(' '))))
     }
 
     fn filter(&self, id: u64, arguments: &[&str]) -> Result<(), HostsError> {

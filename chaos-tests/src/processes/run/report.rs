@@ -57,9 +57,11 @@ impl Report {
                     silences.as_ref().and_then(|silences| silences.iter().map(length).max())
                 };
                 let time = longest(&|silence| silence.end - silence.start);
-                if args
-                    .time_limits
-                    .too_late(longest(&|silence| fault.unchanged(silence)), fault.nemesis.silence_max())
+                let unchanged = longest(&|silence| fault.unchanged(silence));
+                if fault
+                    .nemesis
+                    .silence_max()
+                    .is_some_and(|limit| args.time_limits.too_late(unchanged, limit))
                 {
                     let time = time.map_or_else(|| "ever".to_owned(), |time| format!("{} ms", millis(time)));
                     problems

@@ -16,9 +16,11 @@ use super::{
     fault_injector::FaultInjector,
     nemesis::{Fault, Nemesis},
     security::admin_token,
+    watch::Watch,
 };
 use crate::{
     history::{Append, Handled, History},
+    invariants::liveness::{self, Observed, Poll, Transfer},
     processes::{
         Error,
         boundaries::wait_active,
@@ -32,9 +34,6 @@ use crate::{
         revocations::Revocations, schedules::Scheduler, schemas::SchemaClient, subscriber::Subscriber,
     },
 };
-
-/// How long things break.
-const BREAKS: Duration = Duration::from_secs(20);
 
 /// All clients have come to an end within this time after everything was repaired. They stop looking for what stays away
 /// after 20 s, and the last request may take some more.
@@ -53,6 +52,10 @@ pub(super) struct Round {
     pub(super) history: History,
     /// Saves through the client library, all the time.
     pub(super) steady: Vec<Append>,
+    /// Large appends and catch-ups that were waited for.
+    pub(super) transfers: Vec<Transfer>,
+    /// What the nodes said about the cluster.
+    pub(super) polls: Vec<Poll>,
     pub(super) problems: Vec<String>,
     /// How long clients worked.
     pub(super) length: Duration,
@@ -90,7 +93,7 @@ impl Round {
             client.create_index(&decided, index).await?;
         }
         let processes = Processes::new(cluster);
-        let until = Instant::now() + BREAKS;
+        let until = Instant::now() + injector.round_length();
         let history = Arc::new(Mutex::new(History::default()));
         let clients = start(
             workloads,
@@ -102,8 +105,25 @@ impl Round {
             until,
         );
         let load = Load::start(client, &steady, WRITERS, processes.start());
-        let faults = injector.run(cluster, &processes, &load, until).await?;
-        let mut problems = clients.end().await;
+        let watch = Watch::start(cluster, processes.start());
+        let faults = injector.run(cluster, &processes, &load, &watch, until).await?;
+        let observed = Observed {
+            during: Duration::ZERO..processes.now(),
+            acknowledged: load
+                .appends()
+                .iter()
+                .filter(|one| one.is_acknowledged())
+                .map(|one| one.ended)
+                .collect(),
+            troubles: faults.iter().filter_map(Fault::trouble).collect(),
+            transfers: std::mem::take(&mut injector.transfers),
+            polls: watch.polls(),
+            unsound: injector.unsound_parts(),
+        };
+        drop(watch);
+        let violations = liveness::violations(&observed, injector.plan.tolerance);
+        let mut problems = Vec::from_iter(violations.iter().map(ToString::to_string));
+        problems.extend(clients.end().await);
         problems.append(&mut injector.problems);
         let closed = load.pause().await;
         let length = processes.now();
@@ -126,7 +146,8 @@ impl Round {
             Err(why) => problems.push(why),
         }
         problems.extend(verify(client, &nodes, &decided, &mut history).await?);
-        Ok(Self { faults, history, steady: steadily.appends, problems, length })
+        let Observed { transfers, polls, .. } = observed;
+        Ok(Self { faults, history, steady: steadily.appends, transfers, polls, problems, length })
     }
 
     /// The round in one line.

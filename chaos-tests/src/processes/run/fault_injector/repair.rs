@@ -83,7 +83,14 @@ impl FaultInjector {
         for id in holds.down.into_iter().chain(holds.full) {
             self.start(cluster, id).await?;
         }
-        self.faults.push(Fault { nemesis, what, began, ended: processes.now(), is_alone });
+        self.faults.push(Fault {
+            nemesis,
+            what,
+            began,
+            ended: processes.now(),
+            is_alone,
+            delay: Duration::ZERO,
+        });
         Ok(())
     }
 
