@@ -27,9 +27,6 @@ const MAGIC: &[u8; 8] = b"TIDEBAK\0";
 pub(super) const HEAD_BYTES: usize = 16;
 const RECORD_HEAD_BYTES: usize = 12;
 
-/// The largest payload that is read: the largest block, should its rows not compress at all.
-const PAYLOAD_BYTES_MAX: u32 = 65 * 1024 * 1024;
-
 /// What a record holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -88,7 +85,7 @@ pub(super) fn read_record(input: &mut impl Read, offset: u64) -> Result<(Kind, B
         return Err(damaged(Damage::CutOff));
     }
     let length = number(&head, 0);
-    if length > PAYLOAD_BYTES_MAX {
+    if u64::from(length) > crate::snapshot::BLOCK_BYTES_MAX {
         return Err(damaged(Damage::Checksum));
     }
     // Grows with what is there, so that a damaged length takes no memory.

@@ -79,10 +79,8 @@ pub enum Error {
         /// What is wrong.
         damage: Damage,
     },
-    /// An entry that does not fit into a segment.
-    #[error(
-        "entry {index} has {bytes} bytes, the log takes at most {limit}; raise the segment size or split it"
-    )]
+    /// An entry above [`ENTRY_BYTES_MAX`](super::ENTRY_BYTES_MAX).
+    #[error("entry {index} has {bytes} bytes, the log takes at most {limit}; split it")]
     EntryTooLarge {
         /// Its index.
         index: u64,

@@ -11,6 +11,8 @@ pub(super) struct Active {
     pub sequence: u64,
     pub file: Arc<dyn VfsFile>,
     pub salt: Salt,
+    /// The size with which this process has created the file; 0 if it has not.
+    pub created_bytes: u64,
     /// Where the next record goes; multiples of 8.
     pub end: u64,
     /// Up to here it is durable.
@@ -36,13 +38,13 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// Creates a segment; when this returns, its file, header and name are durable.
-    pub(super) fn create(&self, header: &segment::Header) -> Result<Active, Error> {
+    /// Creates a segment of `bytes`; when this returns, its file, header and name are durable.
+    pub(super) fn create(&self, header: &segment::Header, bytes: u64) -> Result<Active, Error> {
         let sequence = header.sequence;
         let path = segment::path(&self.directory, sequence);
-        let failed = |action| Error::write(action, &path, self.segment_bytes, &*self.vfs);
+        let failed = |action| Error::write(action, &path, bytes, &*self.vfs);
         let file = self.vfs.create(&path).map_err(failed(Action::Create))?;
-        file.preallocate(self.segment_bytes).map_err(failed(Action::Preallocate))?;
+        file.preallocate(bytes).map_err(failed(Action::Preallocate))?;
         file.write_at(0, &header.encode()).map_err(failed(Action::Write))?;
         file.sync_all().map_err(failed(Action::Sync))?;
         self.vfs.sync_directory(&self.directory).map_err(Error::io(Action::Sync, &self.directory))?;
@@ -51,6 +53,7 @@ impl Files {
             sequence,
             file,
             salt: segment::salt(&self.identity, sequence),
+            created_bytes: bytes,
             end,
             synced: end,
             content_end: end,

@@ -109,7 +109,7 @@ impl LogHandle {
         state.purge_limit = state.purge_limit.max(Some(index));
     }
 
-    /// The largest payload of an entry, in bytes. The proposer must check it: the log itself can only fail.
+    /// The largest payload of an entry that fits into a segment, in bytes. A larger entry gets a segment of its own size.
     pub fn entry_bytes_max(&self) -> u64 {
         self.shared().entry_bytes_max
     }

@@ -59,6 +59,9 @@ pub const SEGMENT_BYTES: u32 = 64 << 20;
 /// Smaller segments are made this large.
 pub const SEGMENT_BYTES_MIN: u32 = 1024;
 
+/// The largest entry that a cluster commits, and that each member takes, whatever their settings are.
+pub const ENTRY_BYTES_MAX: u64 = 1 << 30;
+
 /// Default size of the entries that are kept in memory.
 pub const CACHE_BYTES: u64 = 64 << 20;
 
@@ -192,7 +195,7 @@ impl SegmentLog {
                     previous_end: 0,
                     carried,
                 };
-                let active = files.create(&header)?;
+                let active = files.create(&header, files.segment_bytes)?;
                 index.push_segment(index::IndexedSegment::new(
                     active.sequence,
                     active.salt,

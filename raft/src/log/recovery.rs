@@ -322,6 +322,7 @@ impl Scan {
     fn into_active(self, opened: &Opened, file: Arc<dyn VfsFile>) -> Active {
         Active {
             zeroed: 0,
+            created_bytes: 0,
             sequence: opened.header.sequence,
             file,
             salt: self.salt,

@@ -56,7 +56,7 @@ impl SegmentLog {
             let first = entries.first().filter(|_| state.is_pristine()).map(|first| first.log_id.index);
             first.unwrap_or_else(|| state.cache.next())
         };
-        let limit = self.shared().entry_bytes_max;
+        let limit = super::ENTRY_BYTES_MAX;
         for (expected, entry) in (next..).zip(entries) {
             let index = entry.log_id.index;
             if index != expected {

@@ -154,7 +154,7 @@ impl LogWriter {
                 // Only the latest matters.
                 Request::Committed(_) if Some(position) != last_committed => {}
                 Request::Flush { .. } => {}
-                Request::Roll { .. } => self.roll(&mut batch.effects)?,
+                Request::Roll { .. } => self.roll(self.files.segment_bytes, &mut batch.effects)?,
                 Request::Close { .. } => self.put_closing()?,
                 Request::Vote { .. }
                 | Request::Truncate { .. }
@@ -348,8 +348,10 @@ impl LogWriter {
         effects: &mut Vec<Effect>,
     ) -> Result<Place, Error> {
         let size = record::size(payload.len());
-        if self.active.end + size as u64 + MARKERS_BYTES > self.files.segment_bytes {
-            self.roll(effects)?;
+        let needed_bytes = size as u64 + MARKERS_BYTES;
+        if self.active.end + needed_bytes > self.files.segment_bytes {
+            // A leader with other settings may have written an entry that exceeds a segment. It gets a larger one.
+            self.roll(self.files.segment_bytes.max(segment::HEADER_BYTES + needed_bytes), effects)?;
         }
         header.synced = self.active.synced;
         let offset = self.active.end;
@@ -386,12 +388,16 @@ impl LogWriter {
         self.active.ends_with_closing = kind == Kind::Closing;
     }
 
+    fn active_bytes(&self) -> u64 {
+        self.files.segment_bytes.max(self.active.created_bytes)
+    }
+
     fn has_room_for_marker(&self) -> bool {
-        self.active.end + record::size(0) as u64 <= self.files.segment_bytes
+        self.active.end + record::size(0) as u64 <= self.active_bytes()
     }
 
     /// Ends the active segment, durably, and begins the next one, durably, before anything goes into it.
-    fn roll(&mut self, effects: &mut Vec<Effect>) -> Result<(), Error> {
+    fn roll(&mut self, bytes: u64, effects: &mut Vec<Effect>) -> Result<(), Error> {
         self.flush_buffer()?;
         self.sync()?;
         // New entries are in the cache. The next segment can have the memory of this one: pages that were never used are slow to write to,
@@ -404,9 +410,9 @@ impl LogWriter {
             previous_end: self.active.end,
             carried: self.carried,
         };
-        self.active = self.files.create(&header)?;
+        self.active = self.files.create(&header, bytes)?;
         let Active { sequence, salt, .. } = &self.active;
-        let segment = IndexedSegment::new(*sequence, *salt, self.files.segment_bytes);
+        let segment = IndexedSegment::new(*sequence, *salt, bytes);
         effects.push(Effect::Segment(Box::new(segment)));
         Ok(())
     }
@@ -422,7 +428,7 @@ impl LogWriter {
         let bytes = self.buffer.len() as u64;
         if bytes <= SMALL_WRITE_BYTES && self.active.end > self.active.zeroed {
             self.active.zeroed =
-                self.files.segment_bytes.clamp(self.active.end, self.active.end + ZEROS_AHEAD_BYTES);
+                self.active_bytes().clamp(self.active.end, self.active.end + ZEROS_AHEAD_BYTES);
             self.buffer.resize((bytes + self.active.zeroed - self.active.end) as usize, 0);
         }
         let written = self.active.file.write_at(self.active.end - bytes, &self.buffer);

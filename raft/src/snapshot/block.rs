@@ -5,8 +5,13 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::encoding::{decode_varint, encode_varint};
 use tidemark_proto::peer;
 
-/// Largest block that is unpacked: the largest row and the overhead of its block.
-const UNCOMPRESSED_BYTES_MAX: u32 = 64 * 1024 * 1024;
+use crate::log::ENTRY_BYTES_MAX;
+
+/// The largest block, packed or not: the largest row and those before it. LZ4 adds up to one byte in 255.
+pub const BLOCK_BYTES_MAX: u64 = ENTRY_BYTES_MAX + (64 << 20);
+
+/// LZ4 cannot compress more than this, so a small block cannot ask for much memory.
+const COMPRESSION_MAX: u64 = 255;
 
 /// Why a block was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -66,7 +71,8 @@ pub(crate) fn rows(block: &peer::SnapshotBlock) -> Result<Vec<(Bytes, Bytes)>, B
     if crc32c::crc32c(&block.compressed) != block.crc32c {
         return Err(BlockError::Checksum);
     }
-    if block.uncompressed_bytes > UNCOMPRESSED_BYTES_MAX {
+    let possible_bytes = BLOCK_BYTES_MAX.min(block.compressed.len() as u64 * COMPRESSION_MAX);
+    if u64::from(block.uncompressed_bytes) > possible_bytes {
         return Err(BlockError::TooLarge(block.uncompressed_bytes));
     }
     let unpacked = lz4_flex::block::decompress(&block.compressed, block.uncompressed_bytes as usize);

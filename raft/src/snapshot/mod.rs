@@ -18,7 +18,7 @@ use std::sync::Arc;
 use tidemark_state_machine::command::FEATURE_LEVEL;
 use tidemark_storage::contract::{Db, Snapshot};
 
-pub use block::BlockError;
+pub use block::{BLOCK_BYTES_MAX, BlockError};
 pub use rate_limit::RateLimit;
 pub(crate) use rate_limit::transfer_time;
 pub(crate) use receive::{Received, Receiver, Reception};

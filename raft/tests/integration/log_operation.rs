@@ -341,21 +341,25 @@ fn a_full_disk_is_reported_as_such() {
     });
 }
 
+/// A member with smaller segments than its leader once stopped at an entry that the others had committed.
 #[test]
-fn an_entry_that_no_segment_could_hold_is_refused_and_the_largest_is_not() {
+fn an_entry_that_exceeds_a_segment_gets_a_larger_one_and_survives_a_power_cut() {
     simulate(async {
         let disk = SimulatedDisk::new(1);
         let mut log = SegmentLog::open(simulated_options(&disk, 1024)).unwrap();
         let largest = usize::try_from(log.handle().entry_bytes_max()).unwrap();
-        append(&mut log, entries(1, 0..3, largest)).await.unwrap();
-        let error = append(&mut log, entries(1, 3..4, largest + 1)).await.unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
-        assert_eq!(
-            append(&mut log, entries(1, 4..5, 1)).await.unwrap_err().kind(),
-            io::ErrorKind::InvalidInput
-        );
-        append(&mut log, entries(1, 3..4, 1)).await.unwrap();
-        assert_eq!(read(&log, 0..3).await.unwrap(), entries(1, 0..3, largest));
+        let mut written = Vec::new();
+        for (index, bytes) in (0..).zip([largest, largest + 1, 1, 50_000, 50_000, 100, 9_000]) {
+            written.extend(entries(1, index..index + 1, bytes));
+            append(&mut log, entries(1, index..index + 1, bytes)).await.unwrap();
+            disk.cut_power();
+            drop(log);
+            disk.restart();
+            log = SegmentLog::open(simulated_options(&disk, 1024)).unwrap();
+            assert_eq!(read(&log, 0..index + 1).await.unwrap(), written);
+        }
+        let gap = append(&mut log, entries(1, 8..9, 1)).await.unwrap_err();
+        assert_eq!(gap.kind(), io::ErrorKind::InvalidInput);
     });
 }
 
