@@ -108,6 +108,7 @@ impl Api {
             Err(error) => (None, Err(&**error)),
         };
         let mut trace = SaveTrace::of_client(self.telemetry(), name, save.caller.take(), save.began);
+        let unanswered = self.stats.begin_save(save.began, &*self.environment.clock);
         let (events, answer) = match valid {
             Ok(valid) => (
                 valid.request.events.len(),
@@ -116,7 +117,7 @@ impl Api {
             Err(error) => (0, Err(error.clone())),
         };
         trace.result = save_result(&answer);
-        self.stats.saved(events, &answer, save.began.elapsed(), self.environment.clock.wall_ms());
+        unanswered.finish(events, &answer);
         answer
     }
 

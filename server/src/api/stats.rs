@@ -1,9 +1,9 @@
 //! Counts and times the requests of clients, for metrics.
 
-use std::time::Duration;
-
 use prometheus_client::metrics::{counter::Counter, family::Family, histogram::Histogram};
 use tidemark_proto::{ApiError, Retry, v1};
+use tidemark_raft::environment::Clock;
+use tokio::time::Instant;
 
 use super::cluster::activity::LastHour;
 use crate::telemetry::durations::{Label, seconds};
@@ -39,20 +39,35 @@ impl Default for ApiStats {
 }
 
 impl ApiStats {
-    pub(super) fn saved(
-        &self,
-        events: usize,
-        answer: &Result<v1::WriteResult, ApiError>,
-        took: Duration,
-        now_ms: u64,
-    ) {
-        let result = save_result(answer);
-        self.saves.get_or_create(&[("result", result)]).inc();
-        if result == "written" {
-            self.events.inc_by(events as u64);
+    /// Counts a save that has arrived at `began`, when it ends in whichever way.
+    pub(super) fn begin_save<'a>(&'a self, began: Instant, clock: &'a dyn Clock) -> OpenSave<'a> {
+        OpenSave { stats: self, clock, began, result: "unknown" }
+    }
+}
+
+/// A save without an answer yet. If its client gives up, it is dropped, and its outcome is unknown.
+pub(super) struct OpenSave<'a> {
+    stats: &'a ApiStats,
+    clock: &'a dyn Clock,
+    began: Instant,
+    result: &'static str,
+}
+
+impl OpenSave<'_> {
+    pub(super) fn finish(mut self, events: usize, answer: &Result<v1::WriteResult, ApiError>) {
+        self.result = save_result(answer);
+        if self.result == "written" {
+            self.stats.events.inc_by(events as u64);
         }
-        self.save_seconds.observe(took.as_secs_f64());
-        self.last_hour.count(result, took, now_ms);
+    }
+}
+
+impl Drop for OpenSave<'_> {
+    fn drop(&mut self) {
+        let took = self.began.elapsed();
+        self.stats.saves.get_or_create(&[("result", self.result)]).inc();
+        self.stats.save_seconds.observe(took.as_secs_f64());
+        self.stats.last_hour.count(self.result, took, self.clock.wall_ms());
     }
 }
 
