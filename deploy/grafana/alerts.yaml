@@ -12,6 +12,10 @@ groups:
         for: 1m
         annotations:
           summary: The node reaches no quorum, so nothing can be saved through it.
+      - alert: TidemarkCommitsStalled
+        expr: tidemark_raft_commit_wait_seconds > 5
+        annotations:
+          summary: The cluster has been unable to commit for five seconds. `tidemark cluster status` names the cause.
       - alert: TidemarkSavesFail
         expr: sum by (instance) (rate(tidemark_saves_total{result=~"unavailable|unknown"}[2m])) > 0
         for: 5m
@@ -57,6 +61,10 @@ groups:
         for: 10m
         annotations:
           summary: Node {{ $labels.peer }} lags. Saves would wait for it if another member failed.
+      - alert: TidemarkMemberStalled
+        expr: tidemark_raft_peer_wait_seconds > 5
+        annotations:
+          summary: Node {{ $labels.peer }} lacks entries from over five seconds ago. `tidemark cluster status` names the cause.
       - alert: TidemarkDiskFillsUp
         expr: predict_linear(tidemark_disk_free_bytes[6h], 2 * 86400) < tidemark_disk_min_free_bytes
         for: 30m

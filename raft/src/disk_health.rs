@@ -111,4 +111,13 @@ pub(crate) struct Known {
     pub(crate) announced_ms: Option<u64>,
     /// The same as a leader last announced it, and when.
     pub(crate) majority_ms: Option<(Instant, u64)>,
+    /// One bit for each of the latest checks: whether the log was being written.
+    pub(crate) were_writing: u16,
+}
+
+impl Known {
+    /// Whether the log was being written at three quarters of the latest checks.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.were_writing.count_ones() >= u16::BITS * 3 / 4
+    }
 }

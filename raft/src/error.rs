@@ -82,6 +82,19 @@ pub enum StartError {
         /// What the configuration says.
         wanted: String,
     },
+    /// A leader has found that the member lacks entries that it had acknowledged.
+    #[error(
+        "node {node_id} has lost entries that it had acknowledged: {} was probably set back to an earlier copy, and may have \
+         forgotten a vote too. Replace this member: empty the directory and start the node with --rejoin, or with --join \
+         instead of --node-id and --initial-members, followed by `tidemark cluster replace {node_id} NEW_ID`",
+        dir.display()
+    )]
+    Reverted {
+        /// The data directory.
+        dir: PathBuf,
+        /// The member.
+        node_id: u64,
+    },
     /// The state was applied further than the log reaches.
     #[error(
         "the database in {} has applied entry {applied}, but the log ends at {last}: entries that had been \

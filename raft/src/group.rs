@@ -9,6 +9,8 @@ mod log_cutter;
 mod members;
 mod observe;
 mod read_index;
+mod reverted;
+mod stall_monitor;
 
 use std::{
     collections::BTreeMap,
@@ -33,6 +35,7 @@ use self::{
     members::Members,
     observe::{count_elections, watch_fault, watch_leadership, watch_members, watch_vote},
     read_index::{LeaderReadIndex, RemoteReadIndex, SharedReadIndex},
+    stall_monitor::StallMonitor,
 };
 use crate::{
     barrier::ReadIndex,
@@ -47,6 +50,7 @@ use crate::{
     network::{
         Network,
         client::Shared,
+        replication::millis,
         service::{Contacts, PeerHandler, Service},
     },
     snapshot,
@@ -59,10 +63,19 @@ use crate::{
 pub struct Timing {
     /// The leader's heartbeats, milliseconds apart.
     pub heartbeat_ms: u64,
-    /// Shortest time without a leader before a member stands for election, in milliseconds.
+    /// How long a leader may be silent before a member stands for election, in milliseconds. The leader stretches it for distant
+    /// members and irregular heartbeats.
     pub election_min_ms: u64,
-    /// Longest such time, in milliseconds; at least four heartbeats. The leader's lease is half of it.
+    /// If that elects no leader, members try again at random times within this one, in milliseconds; at least four heartbeats.
+    /// The leader's lease is half of it.
     pub election_max_ms: u64,
+}
+
+impl Timing {
+    /// The time that a member gets at least to sync a vote, or its log before it takes over, however frequent heartbeats are.
+    fn sync_allowance(&self) -> Duration {
+        Duration::from_millis((self.election_max_ms / 10).min(200))
+    }
 }
 
 /// How much log is kept, and how much state may be replayed after a crash.
@@ -126,6 +139,7 @@ pub async fn start<RT: AsyncRuntime>(
     environment: Environment,
 ) -> Result<Handle, StartError> {
     let identity = options.identity;
+    reverted::check(&options, &environment)?;
     let log = open_log(&options, &environment).await?;
     let databases = open_databases(&options, &environment).await?;
     let replica = Replica::open(environment.clone(), Arc::clone(&databases), log.handle(), options.group_id)
@@ -144,6 +158,8 @@ pub async fn start<RT: AsyncRuntime>(
         options.feature_level,
         Arc::clone(&environment.clock),
         Arc::clone(&replica.drain),
+        environment.transport.traffic(),
+        options.timing.clone(),
     ));
     let activity = Arc::<RaftCounters>::default();
     let config = configuration(&options)?;
@@ -155,8 +171,6 @@ pub async fn start<RT: AsyncRuntime>(
         contacts: Arc::clone(&contacts),
         activity: Arc::clone(&activity),
         snapshot: options.snapshot.clone(),
-        append_timeout: 2 * Duration::from_millis(options.timing.heartbeat_ms)
-            + Duration::from_millis(options.timing.election_min_ms),
         control_timeout: Duration::from_millis(config.election_timeout_max),
         log: replica.log.clone(),
         catch_ups: Arc::clone(&replica.catch_ups),
@@ -167,6 +181,7 @@ pub async fn start<RT: AsyncRuntime>(
         .map_err(|fatal| StartError::Consensus(fatal.to_string()))?;
     let stores = Stores::new(identity.node_id, identity.store_id);
     environment.transport.use_stores(stores.clone());
+    reverted::watch(&options, &environment, Arc::clone(&contacts), stores.clone());
     watch_members(&environment, &raft, &stores, Arc::clone(&replica.catch_ups)).await?;
     // Before this member can stand for election.
     count_elections(&environment, identity.node_id, &raft, Arc::clone(&activity));
@@ -175,6 +190,7 @@ pub async fn start<RT: AsyncRuntime>(
         own_id: identity.node_id,
         contacts: Arc::clone(&contacts),
         transport: Arc::clone(&environment.transport),
+        silent: Default::default(),
     };
     environment.executor.spawn(failover.run().boxed());
     initialize(&options, &raft).await?;
@@ -252,7 +268,8 @@ fn configuration(options: &Options) -> Result<openraft::Config, StartError> {
     // openraft campaigns when the lease that the leader's last message granted has run out *and* a random time-out
     // has passed; the lease is its largest time-out. Half of ours for each keeps the sum within our bounds.
     let lease_ms = timing.election_max_ms / 2;
-    let random_min_ms = timing.election_min_ms.saturating_sub(lease_ms).max(timing.heartbeat_ms + 1);
+    let floor_ms = timing.heartbeat_ms.max(millis(timing.sync_allowance())) + 1;
+    let random_min_ms = timing.election_min_ms.saturating_sub(lease_ms).max(floor_ms);
     let config = openraft::Config {
         cluster_name: "tidemark".to_owned(),
         heartbeat_interval: timing.heartbeat_ms,
@@ -374,11 +391,15 @@ fn assemble<RT: AsyncRuntime>(
         receiver: Arc::clone(&receiver),
         peer_handler: Arc::clone(&peer_handler),
     };
+    let consensus = Arc::new(OpenraftConsensus { raft, members });
+    let stall_monitor =
+        StallMonitor::new(Arc::clone(&consensus) as _, Arc::clone(&contacts), identity.node_id);
+    environment.executor.spawn(stall_monitor.run().boxed());
     Handle {
         inner: Arc::new(Inner {
             identity,
             group_id: options.group_id,
-            consensus: Arc::new(OpenraftConsensus { raft, members }),
+            consensus,
             replica,
             contacts,
             stores,

@@ -103,6 +103,12 @@ pub struct MemberStatus {
     pub unapplied_entries: u64,
 }
 
+impl MemberStatus {
+    fn address(&self) -> PeerAddress {
+        PeerAddress { node_id: self.node_id, address: self.peer_address.clone() }
+    }
+}
+
 /// What this member knows about consensus.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
@@ -143,6 +149,7 @@ pub(crate) trait Consensus: Send + Sync + 'static {
     async fn purge_log(&self, log: &LogHandle, upto: u64);
     async fn wait_for_recovery(&self);
     async fn shutdown(&self);
+    fn applied_index(&self) -> u64;
     fn status(&self) -> Status;
 }
 
@@ -198,6 +205,8 @@ const QUORUM_SILENCE_MAX: Duration = Duration::from_millis(1_500);
 /// How often a read that waits looks whether that is so.
 const QUORUM_LOOK_EVERY: Duration = Duration::from_millis(250);
 
+/// A member has failed after three times its patience, within these bounds. A long election timeout raises the upper one.
+const MEMBER_SILENCE_MIN: Duration = Duration::from_secs(1);
 const MEMBER_SILENCE_MAX: Duration = Duration::from_secs(3);
 
 impl Handle {
@@ -426,14 +435,16 @@ impl Handle {
         answers.get(voters.len() / 2).copied().into_iter().chain(self.contacts().since_leader_contact()).min()
     }
 
-    /// Whether `member` refuses connections, or has not responded for three seconds and one and a half election timeouts. Only a
-    /// leader can tell, for as long as it `has_led`.
+    /// Whether `member` refuses connections, or has been silent for three times its [patience](Self::patience_with). Only a leader
+    /// can tell, for as long as it `has_led`.
     pub async fn has_failed(&self, member: &MemberStatus, has_led: Duration) -> bool {
-        let (timeout, silence) = (self.inner.election_timeout, self.space().since_heard(member.node_id));
-        let address = PeerAddress { node_id: member.node_id, address: member.peer_address.clone() };
-        silence.unwrap_or(has_led).min(has_led) >= MEMBER_SILENCE_MAX.max(timeout * 3 / 2)
-            || silence.is_none_or(|silence| silence > has_led.min(timeout / 4))
-                && self.inner.transport.is_refused(&address).await
+        let timeout = self.inner.election_timeout;
+        let silence = self.space().since_heard(member.node_id);
+        let upper_bound = MEMBER_SILENCE_MAX.max(timeout * 3 / 2);
+        let silence_max = (3 * self.patience_with(member.node_id)).clamp(MEMBER_SILENCE_MIN, upper_bound);
+        let is_silent = silence.unwrap_or(has_led).min(has_led) >= silence_max;
+        let is_worth_dialling = silence.is_none_or(|silence| silence > has_led.min(timeout / 4));
+        is_silent || is_worth_dialling && self.inner.transport.is_refused(&member.address()).await
     }
 
     /// What this member knows about consensus.
@@ -470,7 +481,7 @@ impl Handle {
     pub fn clocks(&self) -> Clocks {
         let voters = self.status().members.into_iter().filter(|member| member.voter);
         let voters = voters.map(|member| member.node_id).collect();
-        Clocks::new(self.inner.contacts.wall_clocks(self.inner.identity.node_id), voters)
+        Clocks::estimated(self.inner.contacts.wall_clocks(self.inner.identity.node_id), voters)
     }
 
     /// How much space the disks of the members have left.
@@ -483,16 +494,19 @@ impl Handle {
         &self.inner.activity
     }
 
-    /// A stub for another member, on the lane for forwarded requests.
+    /// A stub for another member, on the lane for status and the requests of operators.
     pub fn peer(&self, member: &MemberStatus) -> Arc<dyn Peer> {
-        let address = PeerAddress { node_id: member.node_id, address: member.peer_address.clone() };
-        self.inner.transport.connect(&address, Lane::Forward)
+        self.inner.transport.connect(&member.address(), Lane::Status)
+    }
+
+    /// As [`peer`](Self::peer), on the lane for forwarded requests.
+    pub fn forwarding_peer(&self, member: &MemberStatus) -> Arc<dyn Peer> {
+        self.inner.transport.connect(&member.address(), Lane::Forward)
     }
 
     /// As [`peer`](Self::peer), on the lane for consumers.
     pub fn consumer_peer(&self, member: &MemberStatus) -> Arc<dyn Peer> {
-        let address = PeerAddress { node_id: member.node_id, address: member.peer_address.clone() };
-        self.inner.transport.connect(&address, Lane::Consume)
+        self.inner.transport.connect(&member.address(), Lane::Consume)
     }
 
     /// This member's side of the peer protocol, to be served on its peer listener.

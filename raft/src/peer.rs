@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use futures::{future::BoxFuture, stream::BoxStream};
 use tidemark_proto::peer;
 
-use crate::{stores::Stores, types::NodeId};
+use crate::{network::traffic::Traffic, stores::Stores, types::NodeId};
 
 /// Which connection to a member a call uses. Lanes do not share connections, so that a snapshot or a large
 /// append cannot delay a heartbeat.
@@ -21,10 +21,22 @@ pub enum Lane {
     Control,
     /// Snapshots.
     Snapshot,
-    /// Forwarded requests, read indexes and status.
+    /// Forwarded requests.
     Forward,
     /// Consumers of groups, so that one that does not read its deliveries delays no other call.
     Consume,
+    /// Status and the requests of operators, which must not wait behind a large forwarded append.
+    Status,
+}
+
+impl Lane {
+    /// Whether its transfers may take long. They are given up only at a standstill.
+    pub(crate) fn carries_bulk(self) -> bool {
+        match self {
+            Self::Append | Self::Snapshot | Self::Forward | Self::Consume => true,
+            Self::Control | Self::Status => false,
+        }
+    }
 }
 
 /// A member and where it is reached.
@@ -168,6 +180,11 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Says which store each member has, for calls to show it. A transport that cannot mix members up needs none.
     fn use_stores(&self, _stores: Stores) {}
+
+    /// Where it counts the bytes that arrive from other members. Without counts, only responses show that a transfer moves.
+    fn traffic(&self) -> Traffic {
+        Traffic::default()
+    }
 
     /// Where it reaches a member whatever the membership says.
     fn moved_to(&self, _node_id: u64) -> Option<String> {

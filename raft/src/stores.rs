@@ -72,12 +72,17 @@ impl Stores {
         if wanted == self.own {
             return Ok(());
         }
+        self.disown(wiped(self.own_id));
+        Err(Foreign)
+    }
+
+    /// Stops this member, because its store is not what the cluster counts on. The first reason stays.
+    pub(crate) fn disown(&self, why: String) {
         self.disowned.send_if_modified(|disowned| {
             let is_first = disowned.is_none();
-            disowned.get_or_insert_with(|| wiped(self.own_id));
+            disowned.get_or_insert(why);
             is_first
         });
-        Err(Foreign)
     }
 
     /// Resolves when the cluster has turned out to know another store under this member's id, with what to do.

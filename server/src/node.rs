@@ -214,7 +214,7 @@ impl Node {
         // Only now is the directory locked.
         let (dialer, in_process) = Dialer::listen(&addresses::in_process_name(&data_dir));
         let removed = CancellationToken::new();
-        let silence = Duration::from_millis(config.raft.election_min_ms);
+        let silence = config.raft.lease();
         let removal =
             removal::removed(raft.clone(), join::contacts(&config), grpc.certificates.clone(), silence);
         executor.spawn(removal::exit_after(removal, &supervisor, &removed));

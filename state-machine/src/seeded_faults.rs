@@ -278,11 +278,15 @@ mod planted {
         PromotesUnchecked,
         /// A take-over does not compare the archive's erasures with its own.
         TakeOverIgnoresErasures,
+        /// A transfer between members is given up although its bytes arrive.
+        DeadlineEndsMovingTransfer,
+        /// Status, probes and metrics do not know how long entries have waited.
+        StatusIgnoresWaiting,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 121] = [
+        pub const ALL: [(&'static str, Self); 123] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -404,6 +408,8 @@ mod planted {
             ("serves-in-doubt", Self::ServesInDoubt),
             ("promotes-unchecked", Self::PromotesUnchecked),
             ("take-over-ignores-erasures", Self::TakeOverIgnoresErasures),
+            ("deadline-ends-moving-transfer", Self::DeadlineEndsMovingTransfer),
+            ("status-ignores-waiting", Self::StatusIgnoresWaiting),
         ];
 
         /// The fault of this name.

@@ -4,6 +4,8 @@
 //! and so does a partition that lasts; a short one only delays what was under way, so that old messages arrive after it
 //! is healed. Where only one way is cut, messages go the other way for a while; then the connection is broken, too,
 //! because no acknowledgements return, and no new one can be made.
+//!
+//! A way may also be [`Narrow`]. That holds up the requests of streams; calls are small, and have connections of their own.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +16,11 @@ use std::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_raft::peer::{Lane, Peer, PeerAddress, PeerError, Transport};
+use tidemark_raft::{
+    Handle,
+    network::traffic::{STANDSTILL_MAX, Traffic},
+    peer::{Lane, Peer, PeerAddress, PeerError, Transport},
+};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -25,6 +31,18 @@ use super::{
 
 /// Silence after which a connection counts as broken.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
+
+/// What passes a way at once, and a [`Narrow::BlackHole`] at all.
+const PACKET_BYTES: usize = 1_400;
+
+/// A way that works by half.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Narrow {
+    /// Its streams share this many bytes per second.
+    Slow(u64),
+    /// It drops what exceeds one packet, as a path with a wrong MTU does.
+    BlackHole,
+}
 
 /// How good the network is.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -65,6 +83,7 @@ pub struct Sender {
 #[derive(Clone)]
 pub(super) struct Receiver {
     member: u64,
+    traffic: Traffic,
     pub(super) service: Arc<dyn Peer>,
     pub(super) executor: SimulatedExecutor,
 }
@@ -91,6 +110,8 @@ struct State {
     cut: BTreeMap<(u64, u64), Instant>,
     /// Ways on which a firewall resets and refuses connections.
     rejected: BTreeSet<(u64, u64)>,
+    /// Ways that work by half, each with the time until which it is busy.
+    narrow: BTreeMap<(u64, u64), (Narrow, Instant)>,
 }
 
 /// The network. Clones are the same one.
@@ -111,6 +132,7 @@ impl Network {
             receivers: BTreeMap::new(),
             cut: BTreeMap::new(),
             rejected: BTreeSet::new(),
+            narrow: BTreeMap::new(),
         };
         Self { state: Arc::new(Mutex::new(state)), changes: watch::Sender::new(0), trace }
     }
@@ -131,6 +153,57 @@ impl Network {
         self.changes.send_modify(|change| *change += 1);
     }
 
+    /// Makes the ways between `node` and each of `others` narrow, in both directions.
+    pub fn narrow(&self, node: u64, others: impl IntoIterator<Item = u64>, narrow: Narrow) {
+        let ways = others.into_iter().flat_map(|other| [(node, other), (other, node)]);
+        self.state.lock().narrow.extend(ways.map(|way| (way, (narrow, Instant::now()))));
+    }
+
+    /// Waits until `way` has carried a message of `bytes`, and lets its receiver count them as they pass.
+    pub(super) async fn carry(&self, way: Way, lane: Lane, bytes: usize) -> Result<(), PeerError> {
+        let mut left = bytes;
+        let mut moved_at = Instant::now();
+        while left > 0 {
+            let (passing, until) = self.take_turn(way, left);
+            if let Some(until) = until {
+                tokio::time::sleep_until(until).await;
+            }
+            if passing > 0 {
+                moved_at = Instant::now();
+                self.count(way, lane, passing);
+            } else if moved_at.elapsed() >= STANDSTILL_MAX {
+                return Err(PeerError::Unreachable("no byte has moved".to_owned()));
+            }
+            left -= passing;
+        }
+        Ok(())
+    }
+
+    /// How many of `bytes` pass `way` next, and when.
+    fn take_turn(&self, way: Way, bytes: usize) -> (usize, Option<Instant>) {
+        let mut state = self.state.lock();
+        let is_cut = state.cut.contains_key(&(way.from, way.to));
+        let later = Some(Instant::now() + Duration::from_millis(100));
+        match state.narrow.get_mut(&(way.from, way.to)) {
+            Some((Narrow::BlackHole, _)) if bytes > PACKET_BYTES => (0, later),
+            Some((Narrow::Slow(_), _)) if is_cut => (0, later),
+            Some((Narrow::Slow(bytes_per_second), busy_until)) => {
+                let passing = bytes.min(PACKET_BYTES);
+                let takes = Duration::from_secs_f64(passing as f64 / *bytes_per_second as f64);
+                *busy_until = Instant::now().max(*busy_until) + takes;
+                (passing, Some(*busy_until))
+            }
+            Some((Narrow::BlackHole, _)) | None => (bytes, None),
+        }
+    }
+
+    fn count(&self, way: Way, lane: Lane, bytes: usize) {
+        let state = self.state.lock();
+        if let Some((sender, receiver)) = state.receivers.get(&way.from).zip(state.receivers.get(&way.to)) {
+            receiver.traffic.with(sender.member).count(lane, bytes as u64);
+        }
+    }
+
     /// Puts a firewall that rejects between `node` and each of `others`.
     pub fn reject(&self, node: u64, others: impl IntoIterator<Item = u64>) {
         self.state
@@ -149,12 +222,18 @@ impl Network {
     pub fn heal(&self) {
         self.state.lock().rejected.clear();
         self.state.lock().cut.clear();
+        self.state.lock().narrow.clear();
         self.changes.send_modify(|change| *change += 1);
     }
 
-    /// Lets a node answer as `member`, which differs from its number once it has rejoined.
-    pub fn attach(&self, node: u64, member: u64, service: Arc<dyn Peer>, executor: SimulatedExecutor) {
-        self.state.lock().receivers.insert(node, Receiver { member, service, executor });
+    /// Lets a node answer as the member `raft`, whose id differs from the node's number once it has rejoined.
+    pub fn attach(&self, node: u64, raft: &Handle, executor: SimulatedExecutor) {
+        let member = raft.identity().node_id;
+        let traffic = raft.contacts().traffic().clone();
+        self.state
+            .lock()
+            .receivers
+            .insert(node, Receiver { member, traffic, service: raft.peer_service(), executor });
     }
 
     /// A node answers no more.

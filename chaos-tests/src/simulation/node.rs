@@ -360,12 +360,7 @@ impl Node {
             }
         }));
         self.watch(&raft, &executor);
-        self.inner.network.attach(
-            self.inner.id,
-            raft.identity().node_id,
-            raft.peer_service(),
-            executor.clone(),
-        );
+        self.inner.network.attach(self.inner.id, &raft, executor.clone());
         Running { raft, api, router, executor, _readiness: readiness }
     }
 
@@ -410,7 +405,7 @@ impl Node {
             segment_bytes: profile.segment_bytes,
             log_cache_bytes: profile.log_cache_bytes,
             append_body_bytes: limits.peer_append_bytes,
-            timing: Timing { heartbeat_ms: 200, election_min_ms: 1_000, election_max_ms: 2_000 },
+            timing: Timing { heartbeat_ms: 100, election_min_ms: 400, election_max_ms: 2_000 },
             retention: profile.retention.clone(),
             snapshot: tidemark_raft::snapshot::Options {
                 block_bytes: profile.snapshot_block_bytes,

@@ -8,7 +8,7 @@ use futures::{FutureExt, StreamExt, future::BoxFuture};
 use tidemark_proto::peer;
 use tidemark_raft::{
     environment::Executor,
-    peer::{Peer, PeerAddress, PeerError, Stream},
+    peer::{Lane, Peer, PeerAddress, PeerError, Stream},
 };
 use tokio::{
     sync::{mpsc, oneshot},
@@ -77,9 +77,9 @@ impl Stub {
         answer
     }
 
-    async fn stream<Q: Send + 'static, A: Send + 'static>(
+    async fn stream<Q: prost::Message + 'static, A: Send + 'static>(
         &self,
-        kind: &'static str,
+        (kind, lane): (&'static str, Lane),
         requests: Stream<Q>,
         serve: impl FnOnce(
             Arc<dyn Peer>,
@@ -102,7 +102,21 @@ impl Stub {
             until.run_until_cancelled(sending).await;
         }));
 
+        let carrier = network.clone();
+        let closing = closed.clone();
+        let carry = move |request: Result<Q, PeerError>| {
+            let carrier = carrier.clone();
+            let closing = closing.clone();
+            async move {
+                let request = request?;
+                let carried =
+                    closing.run_until_cancelled(carrier.carry(way, lane, request.encoded_len())).await;
+                carried.unwrap_or_else(|| Err(broken())).inspect_err(|_| closing.cancel())?;
+                Ok::<_, PeerError>(request)
+            }
+        };
         let arrived = arriving(network.clone(), way, request_frames, closed.clone(), None)
+            .then(carry)
             // A request stream that breaks ends early: the protocol above notices what is missing.
             .scan((), |(), request| std::future::ready(request.ok()))
             .boxed();
@@ -187,8 +201,10 @@ impl Peer for Stub {
         &self,
         requests: Stream<peer::AppendEntriesRequest>,
     ) -> Result<Stream<Result<peer::AppendEntriesResponse, PeerError>>, PeerError> {
-        self.stream("append", requests, |peer, requests| async move { peer.append(requests).await }.boxed())
-            .await
+        self.stream(("append", Lane::Append), requests, |peer, requests| {
+            async move { peer.append(requests).await }.boxed()
+        })
+        .await
     }
 
     async fn heartbeat(
@@ -225,7 +241,7 @@ impl Peer for Stub {
         chunks: Stream<peer::SnapshotChunk>,
     ) -> Result<peer::InstallSnapshotResponse, PeerError> {
         let mut answers = self
-            .stream("snapshot", chunks, |peer, chunks| {
+            .stream(("snapshot", Lane::Snapshot), chunks, |peer, chunks| {
                 async move {
                     let installed = peer.install_snapshot(chunks).await;
                     Ok(futures::stream::iter([installed]).boxed())
@@ -247,8 +263,10 @@ impl Peer for Stub {
         &self,
         requests: Stream<peer::ForwardRequest>,
     ) -> Result<Stream<Result<peer::ForwardResponse, PeerError>>, PeerError> {
-        self.stream("forward", requests, |peer, requests| async move { peer.forward(requests).await }.boxed())
-            .await
+        self.stream(("forward", Lane::Forward), requests, |peer, requests| {
+            async move { peer.forward(requests).await }.boxed()
+        })
+        .await
     }
 
     async fn describe(&self, request: peer::DescribeRequest) -> Result<peer::DescribeResponse, PeerError> {
@@ -267,8 +285,10 @@ impl Peer for Stub {
         &self,
         requests: Stream<peer::ConsumeRequest>,
     ) -> Result<Stream<Result<peer::ConsumeResponse, PeerError>>, PeerError> {
-        self.stream("consume", requests, |peer, requests| async move { peer.consume(requests).await }.boxed())
-            .await
+        self.stream(("consume", Lane::Consume), requests, |peer, requests| {
+            async move { peer.consume(requests).await }.boxed()
+        })
+        .await
     }
 
     async fn describe_groups(

@@ -16,6 +16,8 @@ NodeDown            up{}                                                    1   
 NoQuorum            tidemark_in_quorum{}                                    1          0
 SavesFail           tidemark_saves_total{result="unknown",}                 7          0+1
 SavesFail           tidemark_saves_total{result="conflict",}                0+9        0
+CommitsStalled      tidemark_raft_commit_wait_seconds{}                     0.3        6
+MemberStalled       tidemark_raft_peer_wait_seconds{}                       0.3        6
 DiskFull            tidemark_disk_free_bytes{}                              101        99
 DiskFull            tidemark_disk_min_free_bytes{}                          100        100
 DiskUnhealthy       tidemark_disk_unhealthy{}                               0          1

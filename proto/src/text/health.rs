@@ -1,5 +1,6 @@
 //! Judges the health of a cluster, for `tidemark cluster status` and the console alike.
 
+pub mod replication;
 #[cfg(test)]
 mod tests;
 
@@ -10,7 +11,7 @@ use crate::{
     v1::{CostlyCondition, GetClusterInfoResponse, Group, GroupDefinition, MemberInfo, Role, Subscription},
 };
 
-/// A healthy follower may lag by this many entries: those in flight under full load.
+/// A healthy follower may lag by this many entries: those in flight under full load. Where the leader dates the lag, its age counts.
 pub const LAG_ENTRIES: u64 = 64;
 
 /// The end of a certificate is announced this long before.
@@ -19,17 +20,17 @@ pub const CERTIFICATE_NOTICE_MS: u64 = 30 * 86_400_000;
 /// A disk with a smaller share free is filling up.
 const FREE_PERCENT_MIN: u64 = 10;
 
-/// A disk this much slower than the leader's is worth naming as the reason of a lag.
-const SLOW_DISK_FACTOR: u64 = 3;
+/// A restarted member is not up to date while it lacks many entries that are this old.
+const RESTART_WAIT_MS: u64 = 1_000;
 
-/// A sync faster than this is never named as the reason.
-const SLOW_DISK_US: u64 = 5_000;
+/// An abstention is shown for this long.
+const ABSTENTION_NOTICE_MS: u64 = 600_000;
 
 /// How bad a problem is. The worst sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Severity {
-    /// The cluster has no leader with a quorum.
+    /// The cluster has no leader with a quorum, or commits nothing.
     Outage,
     /// Something has stopped, or does not keep up.
     Problem,
@@ -72,10 +73,11 @@ pub fn problems(cluster: &GetClusterInfoResponse, now_ms: u64) -> Vec<Problem> {
     }
     let mut problems = Vec::from_iter(outage(cluster));
     for member in &cluster.members {
-        if member.reachable {
-            problems.extend(
-                [replica(member, cluster), disk(member), clock(member, cluster)].into_iter().flatten(),
-            );
+        if let Some(loss) = lost_entries(member, cluster) {
+            problems.push(loss);
+        } else if member.reachable {
+            let found = [replica(member, cluster), disk(member), clock(member, cluster), abstention(member)];
+            problems.extend(found.into_iter().flatten());
             problems.extend(nats(member).into_iter().chain(certificates(member, now_ms)));
             problems.extend(member.costly_conditions.iter().map(costly));
         } else {
@@ -137,6 +139,9 @@ pub fn blocked_group(boundary: &str, group: &Group) -> Option<Problem> {
 pub fn summary(cluster: &GetClusterInfoResponse, problems: &[Problem]) -> String {
     let (voters, responding) = voters(cluster);
     let disks = Vec::from_iter(responding.iter().map(|member| space(member)));
+    let is_stalled = |member: &&&MemberInfo| member.replication.as_ref().is_some_and(replication::is_stalled);
+    let has_room = |member: &&&MemberInfo| !space(member).is_some_and(DiskSpace::is_low);
+    let stalled = responding.iter().filter(has_room).filter(is_stalled).count();
     let full = disks.iter().flatten().filter(|disk| disk.is_low()).count();
     let (leader, term) = (cluster.leader_id, cluster.term);
     match problems.iter().map(|problem| problem.severity).min() {
@@ -144,7 +149,7 @@ pub fn summary(cluster: &GetClusterInfoResponse, problems: &[Problem]) -> String
         Some(Severity::Problem) if DiskSpace::deciding(&disks, voters).is_some_and(DiskSpace::is_low) => {
             "appends are refused until you free space or delete a boundary".to_owned()
         }
-        Some(Severity::Problem) if responding.len() == voters / 2 + 1 + full && voters > 1 => {
+        Some(Severity::Problem) if responding.len() == voters / 2 + 1 + full + stalled && voters > 1 => {
             "writes go on, but no further node may fail".to_owned()
         }
         Some(Severity::Problem) => "writes go on".to_owned(),
@@ -208,9 +213,46 @@ fn outage(cluster: &GetClusterInfoResponse) -> Option<Problem> {
             "It takes a few seconds. If it lasts, check the network between the voters.",
         )
     } else {
-        return None;
+        let wait_ms = commit_wait_ms(cluster).filter(|wait_ms| *wait_ms >= replication::WAIT_MS)?;
+        (
+            format!(
+                "the leader, node {}, has waited {} for a majority",
+                cluster.leader_id,
+                duration_ms(wait_ms)
+            ),
+            "Appends wait until most voters have its entries. See what is said about each of them.",
+        )
     };
     Some(Problem::new(Severity::Outage, what, next))
+}
+
+/// How long the cluster has been unable to commit. A follower may merely be cut off, so without the leader's word the shortest
+/// time counts.
+fn commit_wait_ms(cluster: &GetClusterInfoResponse) -> Option<u64> {
+    match leader(cluster).filter(|leader| leader.role() == Role::Leader) {
+        Some(leader) => leader.commit_wait_ms,
+        None => voters(cluster).1.iter().map(|voter| voter.commit_wait_ms).min()?,
+    }
+}
+
+/// A member that has lost acknowledged entries, until another one runs at its address.
+fn lost_entries(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<Problem> {
+    let is_successor =
+        |other: &MemberInfo| other.node_id > member.node_id && other.peer_address == member.peer_address;
+    let has_lost = member.replication.as_ref().is_some_and(|progress| progress.has_lost_entries);
+    let what =
+        format!("node {} has lost entries that it had acknowledged, and has to be replaced", member.node_id);
+    (has_lost && !cluster.members.iter().any(is_successor))
+        .then(|| Problem::new(Severity::Problem, what, replication::REPLACE))
+}
+
+fn abstention(member: &MemberInfo) -> Option<Problem> {
+    let ago = duration_ms(member.abstained_ms_ago.filter(|ago_ms| *ago_ms < ABSTENTION_NOTICE_MS)?);
+    let what = format!(
+        "node {} gave up leadership {ago} ago, because its heartbeats reached a majority and its entries did not",
+        member.node_id
+    );
+    Some(Problem::new(Severity::Warning, what, replication::CHECK_MTU))
 }
 
 fn absence(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Problem {
@@ -265,18 +307,13 @@ fn replica(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<Prob
         let next = format!("Restart it, or run `tidemark cluster drain {id} --undo`.");
         return problem(format!("node {id} is drained"), &next);
     }
-    let (leader, unapplied) = (leader(cluster)?, member.committed_index.saturating_sub(member.applied_index));
-    let catches_up =
-        "It catches up by itself. If the lag grows, check its disk, its processor and its network.";
+    let leader = leader(cluster)?;
     if leader.first_log_index > member.last_log_index + 1 {
-        let what = format!("node {id} is behind the leader's log and needs a snapshot");
+        let what =
+            format!("node {id} is behind the leader's log and needs a snapshot{}", snapshot_news(member));
         problem(what, "The leader sends one by itself.")
-    } else if unapplied > LAG_ENTRIES {
-        let what = format!("node {id} applies slowly: {} entries are not applied", grouped(unapplied));
-        problem(what, catches_up)
-    } else if member.lag_entries > LAG_ENTRIES {
-        let (lag, why) = (grouped(member.lag_entries), reason_of_lag(member, leader));
-        problem(format!("node {id} lags by {lag} entries because {why}"), catches_up)
+    } else if let Some(lag) = lag(member, leader) {
+        Some(lag)
     } else if member.role() == Role::Candidate {
         let next = format!("Check the network from node {} to {}.", leader.node_id, member.peer_address);
         problem(format!("node {id} stands for election: it does not hear the leader"), &next)
@@ -285,15 +322,47 @@ fn replica(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<Prob
     }
 }
 
-fn reason_of_lag(member: &MemberInfo, leader: &MemberInfo) -> String {
-    if member.fsync_p50_us >= SLOW_DISK_US.max(SLOW_DISK_FACTOR.saturating_mul(leader.fsync_p50_us)) {
-        let [own, leaders] = [member, leader].map(|member| member.fsync_p50_us as f64 / 1000.0);
-        format!("its disk is slow: a sync takes {own:.1} ms against the leader's {leaders:.1} ms")
-    } else if member.uptime_ms < leader.uptime_ms / 2 {
-        "it was restarted".to_owned()
-    } else {
-        "entries reach it slowly".to_owned()
+/// How a member's snapshot fares, as the end of a sentence. No bytes need move while one is prepared or installed.
+fn snapshot_news(member: &MemberInfo) -> String {
+    let Some(progress) = &member.replication else { return String::new() };
+    match progress.bytes_per_second {
+        Some(rate) if replication::is_moving(progress) => format!(": it receives {}/s", bytes(rate)),
+        _ if !progress.error.is_empty() => format!(" (the last attempt: {})", progress.error),
+        _ => String::new(),
     }
+}
+
+/// Whether a member lags in applying or in receiving. Members answer at different moments, so under load a count of entries proves
+/// little. It decides only if the leader, being of an earlier release, does not date the lag.
+fn lag(member: &MemberInfo, leader: &MemberInfo) -> Option<Problem> {
+    let id = member.node_id;
+    let progress = member.replication.as_ref();
+    let unapplied = member.committed_index.saturating_sub(member.applied_index);
+    let apply_wait_ms = progress.map_or(u64::MAX, |progress| progress.apply_wait_ms);
+    let is_restarted = member.uptime_ms < leader.uptime_ms / 2;
+    let is_overdue = apply_wait_ms >= if is_restarted { RESTART_WAIT_MS } else { replication::WAIT_MS };
+    let catches_up =
+        "It catches up by itself. If the lag grows, check its disk, its processor and its network.";
+
+    let (what, next) = if let Some(progress) = progress.filter(|progress| replication::is_stalled(progress)) {
+        let cause = replication::cause(progress);
+        (
+            format!(
+                "node {id} lacks the entries of the last {}: {}",
+                duration_ms(progress.wait_ms),
+                cause.what
+            ),
+            cause.next,
+        )
+    } else if is_overdue && unapplied > LAG_ENTRIES {
+        (format!("node {id} applies slowly: {} entries are not applied", grouped(unapplied)), catches_up)
+    } else if is_overdue && member.lag_entries > LAG_ENTRIES {
+        let why = if is_restarted { " because it was restarted" } else { "" };
+        (format!("node {id} lags by {} entries{why}", grouped(member.lag_entries)), catches_up)
+    } else {
+        return None;
+    };
+    Some(Problem::new(Severity::Problem, what, next))
 }
 
 fn disk(member: &MemberInfo) -> Option<Problem> {

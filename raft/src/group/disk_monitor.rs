@@ -41,10 +41,11 @@ struct Transfer {
 
 impl<RT: AsyncRuntime> DiskMonitor<RT> {
     pub(super) async fn run(self) {
-        let heartbeat = Duration::from_millis(self.timing.heartbeat_ms);
+        // Frequent heartbeats must not shorten the time for which a disk has to be an outlier.
+        let interval = Duration::from_millis(self.timing.heartbeat_ms).max(self.timing.sync_allowance());
         let (mut findings, mut transfer) = (0, None::<Transfer>);
         loop {
-            sleep(heartbeat).await;
+            sleep(interval).await;
             // While the disk holds up a vote, these stay as they were before it.
             let metrics = self.raft.server_metrics().borrow_watched().clone();
             let term = (metrics.state == ServerState::Leader).then(|| metrics.vote.leader_id().term);
@@ -72,7 +73,7 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
             {
                 tracing::warn!(successor = successors[0], "handing leadership over because of the disk");
                 // If consensus is blocked too, it sends no heartbeats, and the others elect a leader themselves.
-                let _ = timeout(heartbeat, self.raft.trigger().transfer_leader(successors[0])).await;
+                let _ = timeout(interval, self.raft.trigger().transfer_leader(successors[0])).await;
                 successors.rotate_left(1);
                 *next_at = Instant::now() + self.election();
             }
@@ -94,6 +95,7 @@ impl<RT: AsyncRuntime> DiskMonitor<RT> {
         let log = self.replica.log.stopwatch();
         let (running, [best, _, worst]) = (log.running().max(self.replica.applying.running()), log.laps());
         let mut known = self.contacts.disks.known.lock();
+        known.were_writing = known.were_writing << 1 | u16::from(!log.running().is_zero());
         known.own_latency_ms = u64::try_from(running.max(worst).as_millis()).unwrap_or(u64::MAX);
         known.announced_ms = led.and_then(|membership| self.majority_ms(&known, membership));
         known.majority_ms = known.announced_ms.map(|latency| (Instant::now(), latency)).or(known.majority_ms);

@@ -61,6 +61,10 @@ impl<RT: AsyncRuntime> LeaderReadIndex<RT> {
 
     /// Asks the voters whether they still follow the leadership of `vote`.
     async fn confirm(&self, vote: Vote, membership: &Membership) -> Result<(), BarrierError> {
+        let replication = &self.contacts.replication;
+        if replication.is_abstaining() {
+            return Err(BarrierError::NoQuorum);
+        }
         let request =
             AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
         let request = messages::append_request::<RT>(request, self.contacts.own_client_address());
@@ -68,7 +72,7 @@ impl<RT: AsyncRuntime> LeaderReadIndex<RT> {
             let (peer, request) = (connect(&*self.transport, membership, id)?, request.clone());
             Some(async move { (id, peer.heartbeat(request).await) })
         };
-        let others = membership.voter_ids().filter(|id| *id != self.own_id);
+        let others = membership.voter_ids().filter(|id| *id != self.own_id && !replication.is_reverted(*id));
         let mut answers: FuturesUnordered<_> = others.filter_map(ask).collect();
         let mut followers = BTreeSet::from([self.own_id]);
         while !is_quorum(membership.get_joint_config(), &followers) {
@@ -128,6 +132,7 @@ impl<RT: AsyncRuntime> FollowerReads for SharedReadIndex<RT> {
             let configs = metrics.membership_config.membership().get_joint_config();
             let has_same_vote = vote == Some(metrics.vote) || seeded!(AnyVoteConfirms);
             has_same_vote
+                && !self.leader.contacts.replication.is_reverted(follower)
                 && (is_quorum(configs, &BTreeSet::from([own_id, follower])) || seeded!(AskerIsQuorum))
         };
         if is_confirmed() {

@@ -1,13 +1,9 @@
 //! openraft's view of the peer network: one [`Connection`] per target and lane.
 
 use std::{
-    collections::VecDeque,
     future::Future,
     marker::PhantomData,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -25,12 +21,20 @@ use openraft::{
         VoteRequest, VoteResponse,
     },
 };
-use parking_lot::Mutex;
 use prost::Message;
 use tidemark_proto::peer;
-use tokio::{sync::Notify, time::Instant};
+use tokio::time::Instant;
 
-use super::{commit_notices, messages, stall::Sending};
+use super::{
+    commit_notices, messages,
+    outstanding::{Outstanding, Sent},
+    replica::{Replica, abstaining},
+    replication::millis,
+    service::Contacts,
+    stall::Sending,
+    suspicion::Stance,
+    traffic::STANDSTILL_MAX,
+};
 use crate::{
     catch_up::{CatchUps, Transfer},
     counters::RaftCounters,
@@ -50,11 +54,9 @@ pub(crate) struct Shared {
     pub(crate) cluster_id: [u8; 16],
     pub(crate) group_id: u32,
     pub(crate) environment: Environment,
-    pub(crate) contacts: Arc<super::service::Contacts>,
+    pub(crate) contacts: Arc<Contacts>,
     pub(crate) activity: Arc<RaftCounters>,
     pub(crate) snapshot: snapshot::Options,
-    /// An answer inside an append stream may take this long, plus the transfer time of the body.
-    pub(crate) append_timeout: Duration,
     /// The response to a heartbeat, a vote or a transfer may take this long. openraft suggests about one heartbeat interval, but
     /// counts a later response too: a voter syncs before it responds.
     pub(crate) control_timeout: Duration,
@@ -78,7 +80,7 @@ impl<RT> Network<RT> {
         let peer = self.shared.environment.transport.connect(&address, lane);
         let control = match lane {
             Lane::Control => Arc::clone(&peer),
-            Lane::Append | Lane::Snapshot | Lane::Forward | Lane::Consume => {
+            Lane::Append | Lane::Snapshot | Lane::Forward | Lane::Consume | Lane::Status => {
                 self.shared.environment.transport.connect(&address, Lane::Control)
             }
         };
@@ -183,7 +185,10 @@ impl<RT: AsyncRuntime> Connection<RT> {
         if first.entries.is_empty() {
             self.shared.catch_ups.hold_back_news(self.target).await;
         }
-        let outstanding = Arc::new(Outstanding::new(self.shared.append_timeout));
+        let replica = self.replica(&first.vote);
+        let timed_out = self.timed_out(RPCTypes::AppendEntries, STANDSTILL_MAX);
+        replica.check_is_replicated().map_err(|error| Self::rpc_error(timed_out.clone(), error))?;
+        let outstanding = Arc::new(Outstanding::new(self.shared.contacts.traffic.with(self.target)));
         let (log, stream, mut standstill) =
             (self.shared.log.clone(), Arc::clone(&outstanding), Standstill::default());
         let input =
@@ -191,54 +196,46 @@ impl<RT: AsyncRuntime> Connection<RT> {
                 let previous = request.prev_log_id.map(|previous| previous.index);
                 let stands =
                     request.entries.is_empty() && standstill.is_reached(previous, log.purged_index());
-                stream.stands_still.store(stands, Ordering::Relaxed);
+                stream.is_purged.store(stands, Ordering::Relaxed);
                 std::future::ready(!stands)
             });
         let reads = self.shared.contacts.follower_reads.subscribe();
         let input = commit_notices::coalesce(input.boxed(), |request| request.entries.is_empty(), reads);
-        let (contacts, sent) = (Arc::clone(&self.shared.contacts), Arc::clone(&outstanding));
+        let contacts = Arc::clone(&self.shared.contacts);
         let requests =
             input.map(move |request| messages::append_request::<RT>(request, contacts.own_client_address()));
+        let sent = Arc::clone(&outstanding);
+        let receiver = replica.clone();
         let requests = self.paced(requests).inspect(move |message| {
-            sent.push(message.encoded_len(), messages::previous_and_last(message));
+            sent.push(Sent {
+                range: messages::previous_and_last(message),
+                acknowledged: receiver.acknowledged(),
+            });
         });
-        let (target, contacts) = (self.target, Arc::clone(&self.shared.contacts));
-        let timed_out = self.timed_out(RPCTypes::AppendEntries, self.shared.append_timeout);
-        let answers = self.peer.append(requests.boxed()).await;
-        let answers = answers
-            .map_err(|error| self.failed(RPCTypes::AppendEntries, error, self.shared.append_timeout))?;
-        let state = (answers, outstanding, contacts, timed_out, true);
-        let results = futures::stream::unfold(
-            state,
-            move |(mut answers, outstanding, contacts, timed_out, go_on)| async move {
-                if !go_on {
-                    return None;
+        let responses = self.peer.append(requests.boxed()).await;
+        let responses =
+            responses.map_err(|error| Self::rpc_error(timed_out.clone(), replica.failed(error)))?;
+        let state = Some((responses, outstanding, replica, timed_out));
+        let results = futures::stream::unfold(state, |state| async move {
+            let (mut responses, outstanding, replica, timed_out) = state?;
+            let Some(response) = outstanding.next(responses.next()).await else {
+                if !outstanding.is_empty() {
+                    replica
+                        .failed(PeerError::Failed("it has closed the stream without a response".to_owned()));
                 }
-                let answer = match outstanding.within_deadline(answers.next()).await {
-                    Ok(Some(answer)) => answer,
-                    Ok(None) if outstanding.stands_still.load(Ordering::Relaxed) => Err(PeerError::Failed(
-                        "the entries that the member lacks were purged from the log".to_owned(),
-                    )),
-                    Ok(None) => return None,
-                    Err(timeout) => Err(PeerError::TimedOut).inspect_err(|_| {
-                        tracing::warn!(
-                            target_node = target,
-                            timeout_ms = timeout.as_millis(),
-                            "no response to an append in time"
-                        );
-                    }),
-                };
-                let result =
-                    answer.map_err(|error| Self::rpc_error(timed_out.clone(), error)).and_then(|message| {
-                        contacts.learn(target, &message.client_address);
-                        let range = outstanding.pop();
-                        messages::append_result::<RT>(message, range).map_err(Self::malformed)
-                    });
-                let go_on = matches!(result, Ok(Ok(_)));
-                Some((result, (answers, outstanding, contacts, timed_out, go_on)))
-            },
-        );
+                return None;
+            };
+            let result = response
+                .and_then(|response| replica.read_response::<RT>(response, outstanding.pop()))
+                .map_err(|error| Self::rpc_error(timed_out.clone(), replica.failed(error)));
+            let goes_on = matches!(result, Ok(Ok(_)));
+            Some((result, goes_on.then_some((responses, outstanding, replica, timed_out))))
+        });
         Ok(results.boxed())
+    }
+
+    fn replica(&self, vote: &Vote) -> Replica {
+        Replica { contacts: Arc::clone(&self.shared.contacts), term: vote.leader_id().term, id: self.target }
     }
 
     /// Sends files if the member takes them, and rows otherwise. `limit` is for a standstill.
@@ -249,12 +246,12 @@ impl<RT: AsyncRuntime> Connection<RT> {
         transfer: &Transfer,
         limit: Duration,
     ) -> Result<peer::InstallSnapshotResponse, PeerError> {
-        let Shared { environment, snapshot: options, contacts, control_timeout, .. } = &self.shared;
+        let Shared { environment, snapshot: options, contacts, .. } = &self.shared;
         // The links of a checkpoint keep the files that compactions replace.
         let agreement = if contacts.space.is_low() {
             None
         } else {
-            send_files::offer(environment, &*self.peer, &source, &header, *control_timeout).await?
+            send_files::offer(environment, &*self.peer, &source, &header, STANDSTILL_MAX).await?
         };
         let (chunks, checking) = match agreement {
             Some(agreement) => {
@@ -273,12 +270,34 @@ impl<RT: AsyncRuntime> Connection<RT> {
         &mut self,
         request: AppendEntriesRequest<Types<RT>>,
     ) -> Result<AppendResult<Types<RT>>, RPCError<Types<RT>>> {
+        let replica = self.replica(&request.vote);
+        let replication = &self.shared.contacts.replication;
+        let traffic = self.shared.contacts.traffic.with(self.target);
+        if replication.is_abstaining() {
+            return Err(self.failed(RPCTypes::AppendEntries, abstaining(), Duration::ZERO));
+        }
         let committed = request.leader_commit.map_or(0, |log_id| log_id.index);
         let mut message = messages::append_request::<RT>(request, self.shared.contacts.own_client_address());
         message.majority_disk_latency_ms = self.shared.contacts.disks.known.lock().announced_ms;
+        message.received = Some(traffic.received());
+        message.patience_ms = Some(millis(replication.patience(self.target)));
+        message.commit_wait_ms = Some(millis(replication.stall.lock().own));
+        message.has_lost_entries = replication.is_reverted(self.target);
         let range = messages::previous_and_last(&message);
+        // A heartbeat follows the last entry that the member has acknowledged.
+        let sent = Sent { range, acknowledged: range.0.map(|log_id| log_id.index) };
+
         let asked = self.shared.contacts.ask();
-        let answer = self.within(RPCTypes::AppendEntries, self.control.heartbeat(message)).await?;
+        let sent_at = Instant::now();
+        let call = async { self.control.heartbeat(message).await.map_err(|error| replica.failed(error)) };
+        let answer = self.within(RPCTypes::AppendEntries, call).await?;
+        replica
+            .check_has_acknowledged(&answer, sent)
+            .map_err(|error| self.failed(RPCTypes::AppendEntries, error, Duration::ZERO))?;
+        traffic.learn(answer.received, self.shared.control_timeout);
+        if let Some(mut follower) = replication.follower(replica.term, self.target) {
+            follower.answered_heartbeat(sent_at.elapsed(), &answer);
+        }
         self.shared.contacts.learn_clock(self.target, asked, answer.wall_clock_ms);
         self.shared.contacts.learn(self.target, &answer.client_address);
         self.shared.contacts.learn_store(self.target, &answer.store_id);
@@ -315,7 +334,9 @@ impl<RT: AsyncRuntime> NetStreamAppend<Types<RT>> for Connection<RT> {
                     let result = self.heartbeat(request).await;
                     Ok(futures::stream::iter([result]).boxed())
                 }
-                Lane::Append | Lane::Snapshot | Lane::Forward | Lane::Consume => self.stream(input).await,
+                Lane::Append | Lane::Snapshot | Lane::Forward | Lane::Consume | Lane::Status => {
+                    self.stream(input).await
+                }
             }
         })
     }
@@ -340,9 +361,9 @@ impl<RT: AsyncRuntime> NetVote<Types<RT>> for Connection<RT> {
     ) -> Result<VoteResponse<Types<RT>>, RPCError<Types<RT>>> {
         // This member has voted just as its campaign began, and would depose the winner.
         let stance = *self.shared.contacts.suspicion.stance.lock();
-        if matches!(stance, super::suspicion::Stance::Campaigning(term) if term < request.vote.leader_id().term)
-        {
-            return Ok(VoteResponse::new(crate::types::Vote::new(0, self.target), None, false));
+        let has_voted = matches!(stance, Stance::Campaigning(term) if term < request.vote.leader_id().term);
+        if has_voted || self.shared.contacts.replication.is_abstaining() {
+            return Ok(VoteResponse::new(Vote::new(0, self.target), None, false));
         }
         let (call, asked) =
             (self.control.pre_vote(messages::vote_request(request)), self.shared.contacts.ask());
@@ -378,6 +399,10 @@ impl<RT: AsyncRuntime> NetSnapshot<Types<RT>> for Connection<RT> {
             return Err(NetworkError::from_string("a received snapshot cannot be sent").into());
         };
         let last = snapshot.meta.last_log_id.map_or(0, |log_id| log_id.index);
+        let replica = self.replica(&vote);
+        replica
+            .check_is_replicated()
+            .map_err(|error| self.failed(RPCTypes::InstallSnapshot, error, Duration::ZERO))?;
         let transfer = self.shared.catch_ups.begin(self.target, last);
         let header = snapshot::Header {
             cluster_id: self.shared.cluster_id,
@@ -391,13 +416,16 @@ impl<RT: AsyncRuntime> NetSnapshot<Types<RT>> for Connection<RT> {
             answer = self.send_snapshot(source, header, &transfer, limit) => answer,
             closed = cancel => return Err(closed.into()),
         };
-        let target = self.target;
-        let answer = answer
-            .inspect_err(
-                |error| tracing::warn!(target_node = target, %error, "a member did not accept a snapshot"),
-            )
-            .map_err(|error| self.failed(RPCTypes::InstallSnapshot, error, limit))?;
+        let answer = answer.map_err(|error| {
+            // The leader already warns of a member that is down.
+            let is_down = matches!(error, PeerError::Unreachable(_));
+            if !is_down && self.shared.contacts.replication.may_warn(self.target, "snapshot") {
+                tracing::warn!(target_node = self.target, %error, "a member did not accept a snapshot");
+            }
+            self.failed(RPCTypes::InstallSnapshot, replica.failed(error), limit)
+        })?;
         transfer.complete();
+        replica.acknowledge(Some(last));
         self.shared.activity.sent_snapshot();
         let vote = answer.vote.as_ref().map(crate::convert::vote_from_record);
         vote.map(SnapshotResponse::new)
@@ -426,54 +454,6 @@ impl Standstill {
     fn is_reached(&mut self, previous: Option<u64>, purged: Option<u64>) -> bool {
         let before = (previous < purged).then_some(previous);
         std::mem::replace(&mut self.before, before) == before && before.is_some()
-    }
-}
-
-/// Requests of one append stream that wait for their answers.
-struct Outstanding {
-    queue: Mutex<VecDeque<(Instant, messages::Range)>>,
-    pushed: Notify,
-    timeout: Duration,
-    /// The requests ended at a [`Standstill`].
-    stands_still: AtomicBool,
-}
-
-/// A slow link of 8 Mbit/s must be able to transfer a body before its time-out.
-const SLOWEST_LINK_BYTES_PER_SECOND: u64 = 1024 * 1024;
-
-impl Outstanding {
-    fn new(timeout: Duration) -> Self {
-        Self { queue: Mutex::default(), pushed: Notify::new(), timeout, stands_still: AtomicBool::new(false) }
-    }
-
-    fn push(&self, bytes: usize, range: messages::Range) {
-        let transfer = Duration::from_millis(bytes as u64 * 1000 / SLOWEST_LINK_BYTES_PER_SECOND);
-        self.queue.lock().push_back((Instant::now() + self.timeout + transfer, range));
-        self.pushed.notify_one();
-    }
-
-    fn pop(&self) -> Option<messages::Range> {
-        self.queue.lock().pop_front().map(|(_, range)| range)
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        self.queue.lock().front().map(|(deadline, _)| *deadline)
-    }
-
-    /// Waits for `answer`, but not beyond the deadline of the oldest request that waits for one.
-    async fn within_deadline<T>(&self, answer: impl Future<Output = T>) -> Result<T, Duration> {
-        let mut answer = std::pin::pin!(answer);
-        loop {
-            match self.deadline() {
-                Some(deadline) => {
-                    return tokio::time::timeout_at(deadline, answer).await.map_err(|_| self.timeout);
-                }
-                None => tokio::select! {
-                    answer = &mut answer => return Ok(answer),
-                    () = self.pushed.notified() => {}
-                },
-            }
-        }
     }
 }
 

@@ -31,6 +31,8 @@ use super::{
     handshake::{self, CallMetadata},
     socket,
     tls::Certificates,
+    traffic::{STANDSTILL_MAX, Traffic},
+    watchdog::{Caller, Dialled, PING_TIMEOUT, Watched},
 };
 use crate::{
     peer::{Lane, Peer, PeerAddress, PeerError, Stream, Transport},
@@ -46,7 +48,7 @@ pub struct GrpcOptions {
     /// How long connecting may take.
     pub connect_timeout: Duration,
     /// An HTTP/2 ping is sent after this much silence; a connection that does not answer for as long again is
-    /// given up.
+    /// given up, unless it carries bulk data.
     pub keep_alive: Duration,
     /// What members show each other; nothing: connections are neither encrypted nor authenticated.
     pub certificates: Option<Certificates>,
@@ -61,28 +63,45 @@ const CONNECTION_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 const CONSUMER_WINDOW_BYTES: u32 = 256 * 1024;
 const CONSUMERS_WINDOW_BYTES: u32 = 1024 * 1024 * 1024;
 
+/// A connection for small calls ends when sent data stays unacknowledged for half of its keep-alive, and at least this long.
+const UNACKNOWLEDGED_MIN: Duration = Duration::from_secs(1);
+
 /// The gRPC transport.
 pub struct GrpcTransport {
     identity: PeerIdentity,
     options: GrpcOptions,
-    channels: Mutex<HashMap<(String, Lane), Channel>>,
+    channels: Mutex<HashMap<(PeerAddress, Lane), Channel>>,
     /// Known once the group has started.
     stores: Arc<OnceLock<Stores>>,
+    traffic: Traffic,
 }
 
 impl GrpcTransport {
     /// A transport for the member `identity`.
     pub fn new(identity: PeerIdentity, options: GrpcOptions) -> Self {
-        Self { identity, options, channels: Mutex::default(), stores: Arc::default() }
+        Self {
+            identity,
+            options,
+            channels: Mutex::default(),
+            stores: Arc::default(),
+            traffic: Traffic::default(),
+        }
     }
 
-    fn channel(&self, address: &str, lane: Lane) -> Result<Channel, PeerError> {
+    fn channel(&self, target: &PeerAddress, lane: Lane) -> Result<Channel, PeerError> {
+        let key = (target.clone(), lane);
         let mut channels = self.channels.lock();
-        if let Some(channel) = channels.get(&(address.to_owned(), lane)) {
+        if let Some(channel) = channels.get(&key) {
             return Ok(channel.clone());
         }
+        // The connections to a removed member would stay open for good if its successor has the same address.
+        if let Some(stores) = self.stores.get() {
+            channels
+                .retain(|(known, _), _| known.node_id == target.node_id || stores.is_member(known.node_id));
+        }
+        let address = &target.address;
         let (stream_window, connection_window) = match lane {
-            Lane::Append | Lane::Control | Lane::Snapshot | Lane::Forward => {
+            Lane::Append | Lane::Control | Lane::Snapshot | Lane::Forward | Lane::Status => {
                 (STREAM_WINDOW_BYTES, CONNECTION_WINDOW_BYTES)
             }
             Lane::Consume => (CONSUMER_WINDOW_BYTES, CONSUMERS_WINDOW_BYTES),
@@ -90,25 +109,39 @@ impl GrpcTransport {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| PeerError::Unreachable(format!("invalid address `{address}`: {error}")))?
             .http2_keep_alive_interval(self.options.keep_alive)
-            .keep_alive_timeout(self.options.keep_alive)
+            .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true)
             // Late answers to calls that were given up count here, over the whole life of a connection.
             .http2_max_local_error_reset_streams(None)
             .initial_stream_window_size(stream_window)
             .initial_connection_window_size(connection_window);
         let timeout = self.options.connect_timeout;
+        let keep_alive = self.options.keep_alive;
+        let traffic = self.traffic.with(target.node_id);
+        let watchdog = move || Dialled::new(lane, Arc::clone(&traffic), keep_alive);
+        // After a partition, TCP may wait as long as the partition lasted before it retransmits; a new connection does not.
+        let unacknowledged_max = if lane.carries_bulk() { STANDSTILL_MAX } else { UNACKNOWLEDGED_MIN };
+        let unacknowledged_max = unacknowledged_max.max(keep_alive / 2);
         let channel = match self.options.certificates.clone() {
             Some(certificates) => {
                 endpoint.connect_with_connector_lazy(connector(timeout, move |target: Uri| {
                     let certificates = certificates.clone();
-                    async move { certificates.connect(&target).await }
+                    let watchdog = watchdog.clone();
+                    async move {
+                        Ok(Watched::new(certificates.connect(&target, unacknowledged_max).await?, watchdog()))
+                    }
                 }))
             }
-            None => endpoint.connect_with_connector_lazy(connector(timeout, async |target: Uri| {
-                socket::connect(&target).await
-            })),
+            None => {
+                endpoint.connect_with_connector_lazy(connector(timeout, move |target: Uri| {
+                    let watchdog = watchdog.clone();
+                    async move {
+                        Ok(Watched::new(socket::connect(&target, unacknowledged_max).await?, watchdog()))
+                    }
+                }))
+            }
         };
-        channels.insert((address.to_owned(), lane), channel.clone());
+        channels.insert(key, channel.clone());
         Ok(channel)
     }
 }
@@ -116,12 +149,16 @@ impl GrpcTransport {
 impl Transport for GrpcTransport {
     fn connect(&self, target: &PeerAddress, lane: Lane) -> Arc<dyn Peer> {
         let call_metadata = CallMetadata::new(&self.identity, target.node_id, Arc::clone(&self.stores));
-        let channel = self.channel(&target.address, lane);
+        let channel = self.channel(target, lane);
         Arc::new(Stub { channel, call_metadata, message_bytes_max: self.options.message_bytes_max })
     }
 
     fn is_refused(&self, target: &PeerAddress) -> BoxFuture<'static, bool> {
         Box::pin(socket::is_refused(target.address.clone()))
+    }
+
+    fn traffic(&self) -> Traffic {
+        self.traffic.clone()
     }
 
     fn use_stores(&self, stores: Stores) {
@@ -334,6 +371,26 @@ impl GrpcService {
         Ok(requests.scan((), |(), message| std::future::ready(message.ok())).boxed())
     }
 
+    fn admit_upload<T: Send + 'static>(
+        &self,
+        request: Request<Streaming<T>>,
+        lane: Lane,
+    ) -> Result<Stream<T>, Status> {
+        self.count_bytes(&request, lane)?;
+        self.admit_stream(request)
+    }
+
+    /// Counts the bytes of the request's connection for its caller, once that has proved to be of this cluster.
+    fn count_bytes<T>(&self, request: &Request<T>, lane: Lane) -> Result<(), Status> {
+        handshake::check(request.metadata(), &self.identity, &self.stores)?;
+        if let Some((connection, member)) =
+            request.extensions().get::<Caller>().zip(handshake::caller(request.metadata()))
+        {
+            connection.uploads(member, lane);
+        }
+        Ok(())
+    }
+
     /// Who calls, if it is a member. Only for what is asked of a leader: a follower may not know its leader as a member yet.
     fn member<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
         let caller = handshake::caller(request.metadata()).filter(|caller| self.stores.is_member(*caller));
@@ -371,7 +428,7 @@ impl peer::peer_server::Peer for GrpcService {
         &self,
         request: Request<Streaming<peer::AppendEntriesRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        reply_stream(self.peer.append(self.admit_stream(request)?).await)
+        reply_stream(self.peer.append(self.admit_upload(request, Lane::Append)?).await)
     }
 
     async fn heartbeat(
@@ -413,7 +470,7 @@ impl peer::peer_server::Peer for GrpcService {
         &self,
         request: Request<Streaming<peer::SnapshotChunk>>,
     ) -> Result<Response<peer::InstallSnapshotResponse>, Status> {
-        reply(self.peer.install_snapshot(self.admit_stream(request)?).await)
+        reply(self.peer.install_snapshot(self.admit_upload(request, Lane::Snapshot)?).await)
     }
 
     async fn read_index(
@@ -428,6 +485,7 @@ impl peer::peer_server::Peer for GrpcService {
         &self,
         request: Request<Streaming<peer::ForwardRequest>>,
     ) -> Result<Response<Self::ForwardStream>, Status> {
+        self.count_bytes(&request, Lane::Forward)?;
         reply_stream(self.peer.forward(self.admit_member_stream(request)?).await)
     }
 

@@ -1,6 +1,5 @@
 //! The messages of `tidemark.peer.v1` to and from openraft's types.
 
-use bytes::Bytes;
 use openraft::{
     AsyncRuntime,
     raft::{
@@ -49,7 +48,7 @@ pub(crate) fn append_request<RT: AsyncRuntime>(
         entries: request.entries.into_iter().map(entry).collect(),
         leader_commit: request.leader_commit.as_ref().map(convert::log_id_to_record),
         client_address,
-        majority_disk_latency_ms: None,
+        ..Default::default()
     }
 }
 
@@ -107,18 +106,7 @@ pub(crate) fn append_answer<RT: AsyncRuntime>(
         Err(AppendError::Conflict { log_id: at, .. }) => Answer::Conflict(convert::log_id_to_record(&at)),
         Err(AppendError::HigherVote(vote)) => Answer::HigherVote(convert::vote_to_record(&vote)),
     };
-    peer::AppendEntriesResponse {
-        result: Some(answer),
-        client_address,
-        store_id: Bytes::new(),
-        wall_clock_ms: 0,
-        feature_level: 0,
-        applied_index: None,
-        disk: None,
-        disk_latency_ms: None,
-        has_unhealthy_disk: false,
-        lacks_indexes: false,
-    }
+    peer::AppendEntriesResponse { result: Some(answer), client_address, ..Default::default() }
 }
 
 /// Reads the answer to a request of `range`; an answer that confirms more than was sent is malformed, because

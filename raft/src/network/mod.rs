@@ -10,11 +10,16 @@ mod handshake;
 mod http1;
 pub mod listener;
 pub(crate) mod messages;
+mod outstanding;
+mod replica;
+pub(crate) mod replication;
 pub mod service;
 pub mod socket;
 mod stall;
 pub(crate) mod suspicion;
 pub mod tls;
+pub mod traffic;
+pub mod watchdog;
 
 pub(crate) use client::Network;
 pub use handshake::FROM_ADDRESS;

@@ -19,14 +19,18 @@ use openraft::{
 use parking_lot::Mutex;
 use tidemark_proto::peer;
 use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
+use tokio_util::sync::CancellationToken;
 
 use super::{
     messages,
+    replication::Replication,
     suspicion::{Stance, Suspicion},
+    traffic::Traffic,
 };
 use crate::{
+    Timing,
     barrier::FollowerReads,
-    clocks::Readings,
+    clocks::{Estimate, Readings},
     convert,
     counters::RaftCounters,
     disk_health::DiskHealth,
@@ -37,7 +41,7 @@ use crate::{
     snapshot::{self, SnapshotData},
     space::Space,
     stores::{StoreId, Stores},
-    types::{NodeId, Types},
+    types::{NodeId, Types, Vote},
 };
 
 #[doc(hidden)]
@@ -114,6 +118,10 @@ pub struct Contacts {
     pub(crate) space: Arc<Space>,
     pub(crate) disks: DiskHealth,
     pub(crate) suspicion: Suspicion,
+    pub(crate) traffic: Traffic,
+    pub(crate) replication: Replication,
+    /// A leader has said that this member lost acknowledged entries.
+    pub(crate) is_reverted: CancellationToken,
     pub(crate) drain: Arc<Drain>,
     /// Monotonic milliseconds of the last message of a leader, plus one; 0: none yet.
     leader_contact: AtomicU64,
@@ -127,6 +135,8 @@ impl Contacts {
         own_feature_level: u32,
         clock: Arc<dyn Clock>,
         drain: Arc<Drain>,
+        traffic: Traffic,
+        timing: Timing,
     ) -> Self {
         Self {
             own_client_address,
@@ -141,10 +151,18 @@ impl Contacts {
             space: Arc::default(),
             disks: DiskHealth::default(),
             suspicion: Suspicion::default(),
+            traffic,
+            replication: Replication::new(timing),
+            is_reverted: CancellationToken::new(),
             drain,
             follower_reads: Default::default(),
             leader_contact: AtomicU64::new(0),
         }
+    }
+
+    /// Where the listener for members counts the bytes that arrive.
+    pub fn traffic(&self) -> &Traffic {
+        &self.traffic
     }
 
     pub(crate) fn own_client_address(&self) -> String {
@@ -178,9 +196,9 @@ impl Contacts {
     }
 
     /// What the wall clocks of the other members show now, as far as they were heard, and that of `own_id`, this one.
-    pub(crate) fn wall_clocks(&self, own_id: NodeId) -> BTreeMap<NodeId, u64> {
+    pub(crate) fn wall_clocks(&self, own_id: NodeId) -> BTreeMap<NodeId, Estimate> {
         let mut clocks = self.readings.lock().at(self.clock.monotonic());
-        clocks.insert(own_id, self.clock.wall_ms());
+        clocks.insert(own_id, Estimate::exact(self.clock.wall_ms()));
         clocks
     }
 
@@ -224,6 +242,13 @@ impl Contacts {
         self.leader_contact.store(now + 1, Ordering::Relaxed);
     }
 
+    /// Whether the leader with `vote` has been silent for longer than it has announced.
+    pub(crate) fn is_overdue(&self, vote: Vote) -> bool {
+        let waits_for_this_member = self.suspicion.unanswered_heartbeats.load(Ordering::Relaxed) > 0;
+        let silence_and_patience = self.since_leader_contact().zip(self.suspicion.patience_with(vote));
+        !waits_for_this_member && silence_and_patience.is_some_and(|(silence, patience)| silence >= patience)
+    }
+
     /// Time since a leader was last heard; `None` if never.
     pub fn since_leader_contact(&self) -> Option<Duration> {
         let heard = self.leader_contact.load(Ordering::Relaxed).checked_sub(1)?;
@@ -253,6 +278,22 @@ impl Drop for AppendStream {
     }
 }
 
+/// A heartbeat that this member is answering. The leader's silence begins only afterwards.
+struct Answering<'c>(&'c Contacts);
+
+impl<'c> Answering<'c> {
+    fn begin(contacts: &'c Contacts) -> Self {
+        contacts.suspicion.unanswered_heartbeats.fetch_add(1, Ordering::Relaxed);
+        Self(contacts)
+    }
+}
+
+impl Drop for Answering<'_> {
+    fn drop(&mut self) {
+        self.0.suspicion.unanswered_heartbeats.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 fn malformed(error: messages::Malformed) -> PeerError {
     PeerError::Failed(error.to_string())
 }
@@ -275,6 +316,20 @@ impl<RT: AsyncRuntime> Service<RT> {
             contacts.learn(vote.node_id, &message.client_address);
         }
         messages::append_request_from::<RT>(message).map_err(malformed)
+    }
+
+    /// Takes over what the leader with `vote` has said in a heartbeat that this member has accepted.
+    fn follow(&self, vote: Vote, patience_ms: Option<u64>, commit_wait_ms: Option<u64>) {
+        let Contacts { suspicion, replication, .. } = &*self.contacts;
+        let is_new = suspicion.patience_with(vote).is_none();
+        if let Some(patience_ms) = patience_ms {
+            let patience = Duration::from_millis(patience_ms.max(replication.timing.election_min_ms));
+            *suspicion.announced.lock() = Some((vote, patience));
+        }
+        // A leader of an earlier release says nothing, and what the one before it has said no longer holds.
+        if is_new || commit_wait_ms.is_some() {
+            replication.stall.lock().heard = Duration::from_millis(commit_wait_ms.unwrap_or(0));
+        }
     }
 
     fn read_vote_request(&self, message: peer::VoteRequest) -> Result<VoteRequest<Types<RT>>, PeerError> {
@@ -312,8 +367,33 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         &self,
         request: peer::AppendEntriesRequest,
     ) -> Result<peer::AppendEntriesResponse, PeerError> {
+        if request.has_lost_entries {
+            self.contacts.is_reverted.cancel();
+        }
+        if self.contacts.is_reverted.is_cancelled() {
+            return Err(PeerError::Refused("it has lost entries that it had acknowledged".to_owned()));
+        }
+        let peer::AppendEntriesRequest {
+            received,
+            patience_ms,
+            commit_wait_ms,
+            majority_disk_latency_ms,
+            ..
+        } = request;
         let request = Self::read_request(&self.contacts, request)?;
+        let vote = request.vote;
+        let traffic = self.contacts.traffic.with(vote.leader_id().voted_for);
+        // The rounds of the read barrier carry no figures. An earlier release sends only the latency.
+        if received.is_some() || majority_disk_latency_ms.is_some() {
+            traffic.learn(received, Duration::from_millis(self.raft.config().election_timeout_max));
+        }
+        let answering = Answering::begin(&self.contacts);
         let result = self.raft.append_entries(request).await.map_err(|error| stopped(&error))?;
+        self.contacts.heard_leader();
+        drop(answering);
+        if result.is_ok() {
+            self.follow(vote, patience_ms, commit_wait_ms);
+        }
         let answer = messages::append_answer::<RT>(result, self.contacts.own_client_address());
         let applied = self.raft.metrics().borrow_watched().last_applied;
         let disks = self.contacts.disks.known.lock();
@@ -326,6 +406,8 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
             disk_latency_ms: Some(disks.own_latency_ms),
             has_unhealthy_disk: disks.problem.is_some() || self.contacts.drain.avoids_leading(),
             lacks_indexes: self.contacts.drain.lacks_indexes(),
+            received: Some(traffic.received()),
+            is_disk_busy: disks.is_busy(),
             ..answer
         })
     }
@@ -341,16 +423,21 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         let (candidate, last_log_id) = (request.vote.leader_id().voted_for, request.last_log_id);
         let mut answer = self.raft.pre_vote(request).await.map_err(|error| stopped(&error))?;
         let lease = Duration::from_millis(self.raft.config().election_timeout_max);
-        let is_leased = self.contacts.since_leader_contact().is_some_and(|silence| silence < lease);
-        if is_leased {
+        // Over a distant link, a leader may be silent for longer than its lease.
+        let patience = self.contacts.suspicion.patience_with(answer.vote).unwrap_or_default();
+        let silence = self.contacts.since_leader_contact().filter(|silence| *silence < lease.max(patience));
+        if let Some(silence) = silence {
             // This member may have had no append stream that could break.
             self.contacts.suspicion.raised.notify_one();
+            let has_been_heard_again = self.contacts.suspicion.rests_on_silence.load(Ordering::Relaxed)
+                && !self.contacts.is_overdue(answer.vote);
             answer.vote_granted &= match *self.contacts.suspicion.stance.lock() {
-                Stance::Neutral => true,
+                _ if has_been_heard_again => false,
+                Stance::Neutral => silence < lease,
                 Stance::Campaigning(_) => {
                     last_log_id > answer.last_log_id || candidate < *self.raft.node_id()
                 }
-                Stance::Reassured(vote) => vote != answer.vote,
+                Stance::Reassured(vote) => vote != answer.vote && silence < lease,
             };
         }
         Ok(messages::vote_answer::<RT>(answer, self.environment.clock.wall_ms()))

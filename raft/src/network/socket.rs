@@ -10,9 +10,10 @@ use tokio::{
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Uri;
 
-/// A connection ends when sent data stays unacknowledged for this time (RFC 5482). After a partition, TCP may wait
-/// as long as the partition lasted before it retransmits; a new connection does not.
-const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(1);
+use super::traffic::STANDSTILL_MAX;
+
+/// A port that refuses connections does so within this time.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A caller that is refused may have sent this much meanwhile.
 const UNREAD_MAX_BYTES: u64 = 64 * 1024;
@@ -26,12 +27,21 @@ pub(super) async fn say_last(stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     }
 }
 
-/// A failure shows in what follows.
+/// Sets the options of a connection that a member has made to this one. The caller knows its lane, and may give up sooner.
 pub(super) fn prepare(stream: &TcpStream) {
+    set_options(stream, STANDSTILL_MAX);
+}
+
+/// Lets the connection end when sent data stays unacknowledged for `unacknowledged_max` (RFC 5482). A failure to set an option
+/// shows in what follows.
+fn set_options(stream: &TcpStream, unacknowledged_max: Duration) {
     // Small messages must not wait for the delayed acknowledgement of those before.
     let _ = stream.set_nodelay(true);
     #[cfg(target_os = "linux")]
-    let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, UNACKNOWLEDGED_MAX.as_millis() as u32);
+    let _ = rustix::net::sockopt::set_tcp_user_timeout(
+        stream,
+        u32::try_from(unacknowledged_max.as_millis()).unwrap_or(0),
+    );
 }
 
 /// The host and port that `target` names.
@@ -43,15 +53,15 @@ pub(super) fn place(target: &Uri) -> io::Result<(&str, u16)> {
     Ok((host.trim_start_matches('[').trim_end_matches(']'), port))
 }
 
-/// A connection to the member at `target`.
-pub(super) async fn connect(target: &Uri) -> io::Result<TcpStream> {
+/// A connection to the member at `target`, which ends when sent data stays unacknowledged for `unacknowledged_max`.
+pub(super) async fn connect(target: &Uri, unacknowledged_max: Duration) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(place(target)?).await?;
-    prepare(&stream);
+    set_options(&stream, unacknowledged_max);
     Ok(stream)
 }
 
 pub(super) async fn is_refused(address: String) -> bool {
-    let dialled = tokio::time::timeout(UNACKNOWLEDGED_MAX, TcpStream::connect(address)).await;
+    let dialled = tokio::time::timeout(REFUSAL_TIMEOUT, TcpStream::connect(address)).await;
     matches!(dialled, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
 }
 

@@ -262,10 +262,11 @@ settings! {
     /// Replication: timing, the log, snapshots.
     raft: RaftConfig {
         /// How often the leader sends a heartbeat.
-        heartbeat_ms: u64 as Millis = 200;
-        /// Shortest time without a leader before a follower stands for election. Must exceed two heartbeats.
-        election_min_ms: u64 as Millis = 1_000;
-        /// Longest such time; each round draws one between the two, so that candidates do not collide.
+        heartbeat_ms: u64 as Millis = 100;
+        /// How long the leader may be silent before followers stand for election. It adds ten round trips for each follower, and more
+        /// while its heartbeats are irregular. Must exceed two heartbeats; if the default does not, it counts as 1000.
+        election_min_ms: u64 as Millis = 400;
+        /// If that elects no leader, members try again at random times within this one. A vote must be synced and answered in half of it.
         election_max_ms: u64 as Millis = 2_000;
         /// The largest tolerated distance between a node's clock and those of the others. A clock beyond it counts as
         /// wrong; if its node leads, entries still get the right time.
@@ -312,7 +313,7 @@ settings! {
         max_save_bytes: u64 as Size = 8 << 20;
         /// Events of one append.
         max_events_per_save: usize as Count = 4_096;
-        /// Size of one entry of the log.
+        /// Size of one entry that this node writes into the log as the leader, up to 1 GiB. From another leader it takes entries of any size.
         max_entry_bytes: u64 as Size = 16 << 20;
         /// Appends waiting for the sequencer.
         queue_requests: usize as Count = 4_096;

@@ -153,8 +153,14 @@ fn a_node_that_joins_can_be_reached_and_founds_nothing() {
 
 #[test]
 fn values_that_do_not_fit_together_are_refused() {
+    for earlier in
+        ["heartbeat_ms = 200", "heartbeat_ms = 499", "election_min_ms = 401", "election_max_ms = 1001"]
+    {
+        load(Some(&format!("[raft]\n{earlier}\n")), &[], &[])
+            .expect("it was valid with the earlier defaults");
+    }
     assert!(refused("[raft]\nheartbeat_ms = 600\n").contains("raft.election_min_ms is 1000"));
-    assert!(refused("[raft]\nelection_max_ms = 1000\n").contains("raft.election_max_ms"));
+    assert!(refused("[raft]\nelection_max_ms = 400\n").contains("raft.election_max_ms"));
     assert!(refused("[raft]\nsegment_bytes = \"1 MiB\"\n").contains("raft.segment_bytes"));
     assert!(refused("[limits]\nmax_save_bytes = \"15 MiB\"\n").contains("limits.max_entry_bytes"));
     assert!(refused("[limits]\nmax_event_bytes = \"9 MiB\"\n").contains("limits.max_save_bytes"));
@@ -189,7 +195,7 @@ fn the_printed_configuration_loads_to_the_same_values() {
     let printed = effective.to_toml();
     assert!(printed.contains("heartbeat_ms = 150  # flag --raft-heartbeat-ms"), "{printed}");
     assert!(printed.contains("format = \"json\"  # environment TIDEMARK_LOG_FORMAT"), "{printed}");
-    assert!(printed.contains("election_min_ms = 1000  # default"), "{printed}");
+    assert!(printed.contains("election_min_ms = 400  # default"), "{printed}");
     assert_eq!(load(Some(&printed), &[], &[]).unwrap().config, effective.config);
     assert_eq!(effective.to_json()["raft.heartbeat_ms"]["value"], 150);
 }

@@ -1,6 +1,6 @@
 //! Checks that the values of a configuration fit together.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, time::Duration};
 
 use reqwest::Url;
 use tidemark_state_machine::{
@@ -8,7 +8,9 @@ use tidemark_state_machine::{
     lease::{DURATION_MS_MAX, DURATION_MS_MIN},
 };
 
-use super::{Address, Config, ConfigError, Engine, KEYS, OidcConfig, Origin, PeerTlsConfig, TlsConfig};
+use super::{
+    Address, Config, ConfigError, Engine, KEYS, OidcConfig, Origin, PeerTlsConfig, RaftConfig, TlsConfig,
+};
 
 impl Config {
     /// Checks everything that can be checked without touching the machine. A configuration made in code is held to
@@ -190,14 +192,14 @@ impl Config {
         let raft = &self.raft;
         at_least(
             "raft.election_min_ms",
-            raft.election_min_ms,
+            raft.effective_election_min_ms(),
             2 * raft.heartbeat_ms + 1,
             "a follower must miss more than two heartbeats (raft.heartbeat_ms) before it stands for election",
         )?;
         at_least(
             "raft.election_max_ms",
             raft.election_max_ms,
-            raft.election_min_ms + 1,
+            raft.effective_election_min_ms() + 1,
             "followers draw different times above raft.election_min_ms",
         )?;
         at_least(
@@ -295,6 +297,23 @@ pub(super) fn check_needs<const N: usize>(
 
 fn at_least(key: &'static str, value: u64, minimum: u64, why: &'static str) -> Result<(), ConfigError> {
     if value < minimum { Err(ConfigError::TooSmall { key, value, minimum, why }) } else { Ok(()) }
+}
+
+/// What the default of `raft.election_min_ms` counts as beside a long heartbeat, so that setting only the heartbeat is valid.
+const ELECTION_MIN_MS_FOR_LONG_HEARTBEATS: u64 = 1_000;
+
+impl RaftConfig {
+    /// `election_min_ms`, unless that is the default and too short for the heartbeat.
+    pub(crate) fn effective_election_min_ms(&self) -> u64 {
+        let is_default = self.election_min_ms == Self::default().election_min_ms;
+        let is_too_short = self.election_min_ms <= 2 * self.heartbeat_ms;
+        if is_default && is_too_short { ELECTION_MIN_MS_FOR_LONG_HEARTBEATS } else { self.election_min_ms }
+    }
+
+    /// The time within which members normally reach each other: half of `election_max_ms`, and at least `election_min_ms`.
+    pub(crate) fn lease(&self) -> Duration {
+        Duration::from_millis(self.effective_election_min_ms().max(self.election_max_ms / 2))
+    }
 }
 
 impl PeerTlsConfig {

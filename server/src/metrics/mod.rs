@@ -10,6 +10,7 @@ mod backlogs;
 mod erasures;
 mod page;
 mod readings;
+mod replication;
 mod retention;
 
 pub use readings::Sources;

@@ -343,6 +343,7 @@ impl Readings {
             "peer",
             lags,
         )?;
+        super::replication::write(page, raft)?;
         page.counter(
             "tidemark_raft_snapshots_sent",
             "Snapshots that this node sent to other members",

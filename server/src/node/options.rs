@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_raft::network::grpc::GrpcOptions;
+use tidemark_raft::{log::ENTRY_BYTES_MAX, network::grpc::GrpcOptions, snapshot::BLOCK_BYTES_MAX};
 use tidemark_storage::{EngineOptions, Mode, contract::Engine, engines::FileOptions};
 
 use super::{
@@ -19,28 +19,20 @@ use crate::{
 /// Rows of a snapshot that travel together.
 pub(super) const SNAPSHOT_BLOCK_BYTES: usize = 256 * 1024;
 
-/// What frames the content of a message between members.
-const PEER_MESSAGE_OVERHEAD_BYTES: usize = 64 * 1024;
+/// A new leader waits at least this long for the clocks of the others, which may be far away.
+const CLOCK_PATIENCE_MIN: Duration = Duration::from_millis(400);
 
 pub(super) fn segment_bytes(config: &Config) -> u32 {
     u32::try_from(config.raft.segment_bytes).unwrap_or(u32::MAX)
 }
 
-/// The largest message between members: entries of the log, or a block of a snapshot, whose last row may be as large as
-/// an entry. What cannot be compressed becomes a little larger (by one byte in 255, with LZ4). A limit that followed
-/// the entry size alone would stall snapshots where entries are smaller than blocks.
-fn peer_message_bytes_max(config: &Config) -> usize {
-    let entry = config.limits.max_entry_bytes.max(config.limits.peer_append_bytes);
-    let content = usize::try_from(entry).unwrap_or(usize::MAX).saturating_add(SNAPSHOT_BLOCK_BYTES);
-    content.saturating_add(content / 200).saturating_add(PEER_MESSAGE_OVERHEAD_BYTES)
-}
-
 pub(super) fn grpc_options(config: &Config) -> Result<GrpcOptions, StartError> {
     Ok(GrpcOptions {
-        message_bytes_max: peer_message_bytes_max(config),
+        // No setting counts here: what was committed once must reach every member, under any later limits.
+        message_bytes_max: usize::try_from(BLOCK_BYTES_MAX).unwrap_or(usize::MAX),
         // TCP resends a lost SYN only after a second, and then backs off: after a partition a new attempt connects
         // sooner.
-        connect_timeout: Duration::from_millis(config.raft.election_min_ms / 2),
+        connect_timeout: config.raft.lease() / 2,
         keep_alive: Duration::from_millis(config.raft.election_max_ms),
         certificates: certificate_files::load(config)?,
     })
@@ -53,13 +45,13 @@ pub(super) fn sequencer_options(config: &Config) -> SequencerOptions {
         entry_requests: config.sequencer.entry_requests,
         entry_events: config.sequencer.entry_events,
         entry_bytes: usize::try_from(config.sequencer.entry_bytes).unwrap_or(usize::MAX),
-        max_entry_bytes: config.limits.max_entry_bytes,
+        max_entry_bytes: config.limits.max_entry_bytes.min(ENTRY_BYTES_MAX),
         batch_delay: Duration::from_millis(config.sequencer.batch_delay_ms),
         entries_in_flight: config.sequencer.entries_in_flight,
         flush_timeout: Duration::from_millis(config.sequencer.flush_timeout_ms),
         clock: ClockOptions {
             offset_max: Duration::from_millis(config.raft.max_clock_offset_ms),
-            patience: Duration::from_millis(2 * config.raft.heartbeat_ms),
+            patience: Duration::from_millis(2 * config.raft.heartbeat_ms).max(CLOCK_PATIENCE_MIN),
             is_trusted_alone: config.raft.trust_clock,
         },
     }

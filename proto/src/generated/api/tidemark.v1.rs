@@ -6985,8 +6985,8 @@ pub struct MemberInfo {
     /// Random identity of its data directory, 16 bytes; empty until a leader has learned it.
     #[prost(bytes = "bytes", tag = "26")]
     pub store_id: ::prost::bytes::Bytes,
-    /// The member's wall clock minus the lower median of the voters' clocks. Absent if too few voters answered within 100
-    /// ms.
+    /// The member's wall clock minus the lower median of the voters' clocks, less what the round trips leave uncertain.
+    /// Absent if too few voters answered.
     #[prost(sint64, optional, tag = "27")]
     pub clock_offset_ms: ::core::option::Option<i64>,
     /// The same offset for the time that the member stamps into new entries. Set only for the leader.
@@ -7051,6 +7051,42 @@ pub struct MemberInfo {
     /// Set while it refuses a snapshot for lack of disk space: the free bytes that it needs beyond `min_free_bytes`.
     #[prost(uint64, tag = "47")]
     pub snapshot_needs_bytes: u64,
+    /// How long the cluster has been unable to commit, as far as this member knows. Absent if its release does not report it.
+    #[prost(uint64, optional, tag = "48")]
+    pub commit_wait_ms: ::core::option::Option<u64>,
+    /// The time since it last gave up leadership because its entries reached no majority. Absent: not since it started.
+    #[prost(uint64, optional, tag = "49")]
+    pub abstained_ms_ago: ::core::option::Option<u64>,
+    /// Its progress, as the leader sees it. Absent if no leader has answered, or its release does not report it.
+    #[prost(message, optional, tag = "50")]
+    pub replication: ::core::option::Option<Replication>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Replication {
+    /// How long the leader has had the oldest entry that the member lacks, at least. 0: it lacks none.
+    #[prost(uint64, tag = "1")]
+    pub wait_ms: u64,
+    /// The same for the oldest entry that it has not applied.
+    #[prost(uint64, tag = "2")]
+    pub apply_wait_ms: u64,
+    /// The time since it answered a heartbeat.
+    #[prost(uint64, tag = "3")]
+    pub silent_ms: u64,
+    /// The rate at which it has received entries or a snapshot in the last five seconds. Absent if that is not known.
+    #[prost(uint64, optional, tag = "4")]
+    pub bytes_per_second: ::core::option::Option<u64>,
+    /// It has spent most of the last seconds writing its log.
+    #[prost(bool, tag = "5")]
+    pub is_disk_busy: bool,
+    /// The leader's latest error with it, if that is recent and no entry has been acknowledged since.
+    #[prost(string, tag = "6")]
+    pub error: ::prost::alloc::string::String,
+    /// That error is the member's answer, not a failure of the network.
+    #[prost(bool, tag = "7")]
+    pub is_refused: bool,
+    /// It lacks an entry that it had acknowledged, and has to be replaced.
+    #[prost(bool, tag = "8")]
+    pub has_lost_entries: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Operation {

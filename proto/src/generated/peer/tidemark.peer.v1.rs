@@ -118,6 +118,29 @@ pub struct AppendEntriesRequest {
     /// The `disk_latency_ms` that a majority of the voters stays within; only in heartbeats, and only if it is known.
     #[prost(uint64, optional, tag = "6")]
     pub majority_disk_latency_ms: ::core::option::Option<u64>,
+    /// This field and the following ones are only in heartbeats. Older releases omit them.
+    #[prost(message, optional, tag = "7")]
+    pub received: ::core::option::Option<ReceivedBytes>,
+    /// How long the follower should hear nothing before it takes this leader for gone.
+    #[prost(uint64, optional, tag = "8")]
+    pub patience_ms: ::core::option::Option<u64>,
+    /// How long the leader has been unable to commit.
+    #[prost(uint64, optional, tag = "9")]
+    pub commit_wait_ms: ::core::option::Option<u64>,
+    /// The follower lacks an entry that it had acknowledged. It must stop for good.
+    #[prost(bool, tag = "10")]
+    pub has_lost_entries: bool,
+}
+/// The bytes that a member has received from the other one since it started, on each kind of connection. They are counted
+/// below HTTP/2, so they grow while a large message is on its way.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReceivedBytes {
+    #[prost(uint64, tag = "1")]
+    pub append: u64,
+    #[prost(uint64, tag = "2")]
+    pub snapshot: u64,
+    #[prost(uint64, tag = "3")]
+    pub forward: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendEntriesResponse {
@@ -149,6 +172,12 @@ pub struct AppendEntriesResponse {
     /// `has_unhealthy_disk`.
     #[prost(bool, tag = "12")]
     pub lacks_indexes: bool,
+    /// Only in answers to heartbeats. Older releases omit it.
+    #[prost(message, optional, tag = "13")]
+    pub received: ::core::option::Option<ReceivedBytes>,
+    /// The follower has spent most of the last seconds writing its log; only in answers to heartbeats.
+    #[prost(bool, tag = "14")]
+    pub is_disk_busy: bool,
     #[prost(oneof = "append_entries_response::Result", tags = "1, 2, 3")]
     pub result: ::core::option::Option<append_entries_response::Result>,
 }
@@ -885,6 +914,22 @@ pub struct DescribeResponse {
     /// As in `tidemark.v1.MemberInfo`.
     #[prost(uint64, tag = "41")]
     pub snapshot_needs_bytes: u64,
+    /// These two as in `tidemark.v1.MemberInfo`.
+    #[prost(uint64, optional, tag = "42")]
+    pub commit_wait_ms: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "43")]
+    pub abstained_ms_ago: ::core::option::Option<u64>,
+    /// Only from a leader.
+    #[prost(message, repeated, tag = "44")]
+    pub replication: ::prost::alloc::vec::Vec<MemberReplication>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberReplication {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Encoded `tidemark.v1.Replication`.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub replication: ::prost::bytes::Bytes,
 }
 /// As `tidemark.v1.CostlyCondition`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

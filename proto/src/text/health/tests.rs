@@ -1,6 +1,7 @@
 //! Each trouble is named once, with its severity and what follows for writes.
 
 use super::*;
+use crate::v1::Replication;
 
 const NOW_MS: u64 = 1_000_000_000_000;
 const HEALTHY: &str = "all 3 nodes are up to date; node 1 leads in term 7";
@@ -76,18 +77,12 @@ fn each_trouble_of_a_member_is_named() {
         "Problem: node 2 builds its indexes (41%), and takes no clients yet",
     );
     check(|node| node.disk_problem = "stalled".into(), "Problem: the disk of node 2 is unhealthy: stalled");
-    check(
-        |node| node.lag_entries = 1_234,
-        "Problem: node 2 lags by 1,234 entries because entries reach it slowly",
-    );
+    check(|node| node.lag_entries = 1_234, "Problem: node 2 lags by 1,234 entries");
     check(
         |node| (node.lag_entries, node.uptime_ms) = (65, 1),
         "Problem: node 2 lags by 65 entries because it was",
     );
-    check(
-        |node| (node.lag_entries, node.fsync_p50_us) = (65, 12_000),
-        "Problem: node 2 lags by 65 entries because its disk is slow: a sync takes 12.0 ms against the leader's 1.0 ms",
-    );
+    check(|node| node.abstained_ms_ago = Some(90_000), "Warning: node 2 gave up leadership 1m 30s ago");
     check(
         |node| (node.lag_entries, node.applied_index) = (4_000, 1_000),
         "Problem: node 2 applies slowly: 4,000",
@@ -119,6 +114,57 @@ fn each_trouble_of_a_member_is_named() {
         |node| node.peer_certificate_expires_at_ms = Some(NOW_MS - 1_000),
         "Problem: node 2's peer certificate expired 1s ago",
     );
+}
+
+/// Status once counted entries, and so called a cluster up to date whose leader could not commit a single one.
+#[test]
+fn a_lag_counts_by_its_age_and_has_the_cause_that_was_measured() {
+    let of_node_2 = |progress: Replication| {
+        said(|cluster| {
+            cluster.members[1].fsync_p50_us = 50_000;
+            cluster.members[1].lag_entries = if progress.wait_ms < 5_000 { 900 } else { 1 };
+            cluster.members[1].replication = Some(progress);
+        })
+    };
+    assert_eq!(
+        of_node_2(Replication { wait_ms: 4_999, apply_wait_ms: 4_999, ..Default::default() }),
+        [HEALTHY]
+    );
+
+    let waits = || Replication { wait_ms: 7_000, bytes_per_second: Some(500 << 10), ..Default::default() };
+    for (progress, cause) in [
+        (waits(), "it receives 500.0 KiB/s"),
+        (Replication { bytes_per_second: Some(40), ..waits() }, "heartbeats arrive, but entries do not"),
+        (Replication { bytes_per_second: None, ..waits() }, "the cause is not known yet"),
+        (Replication { is_disk_busy: true, ..waits() }, "the entries that it has received wait for its disk"),
+        (Replication { is_refused: true, error: "no".into(), ..waits() }, "it does not accept them (no)"),
+        (Replication { silent_ms: 6_000, ..waits() }, "it has not answered the leader for 6s"),
+    ] {
+        let expected = format!("Problem: node 2 lacks the entries of the last 7s: {cause}");
+        assert_eq!(of_node_2(progress), [&expected, "writes go on, but no further node may fail"]);
+    }
+    let lost = of_node_2(Replication { has_lost_entries: true, ..Default::default() });
+    assert_eq!(lost[0], "Problem: node 2 has lost entries that it had acknowledged, and has to be replaced");
+}
+
+#[test]
+fn a_leader_that_waits_for_a_majority_is_an_outage_and_a_follower_that_waits_alone_is_not() {
+    let first = |is_leader_reachable: bool, waits_ms: [u64; 3]| {
+        let said = said(|cluster| {
+            cluster.members[0].reachable = is_leader_reachable;
+            cluster.members[0].role =
+                if is_leader_reachable { Role::Leader } else { Role::Unspecified }.into();
+            for (member, wait_ms) in cluster.members.iter_mut().zip(waits_ms) {
+                member.commit_wait_ms = Some(wait_ms);
+            }
+        });
+        said[0].clone()
+    };
+    let outage = "Outage: the leader, node 1, has waited 5s for a majority";
+    assert_eq!(first(true, [5_000, 0, 0]), outage);
+    assert_eq!(first(true, [4_999, 9_000, 0]), HEALTHY);
+    assert_eq!(first(false, [0, 5_000, 9_000]), outage);
+    assert_eq!(first(false, [0, 0, 9_000]), "Problem: node 1 is unreachable");
 }
 
 #[test]

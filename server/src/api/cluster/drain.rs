@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::{ApiError, text::health::replication, v1};
 use tidemark_raft::MemberStatus;
 use tokio::time::Instant;
 
@@ -14,6 +14,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 impl Api {
     /// Why the cluster cannot count on this node, so that no other one should be stopped.
     pub(crate) async fn absence(&self) -> Option<&'static str> {
+        if self.raft.commit_wait() >= Duration::from_millis(replication::WAIT_MS) {
+            return Some("the cluster commits nothing");
+        }
         if self.raft.read_barrier(Instant::now() + CATCH_UP_TIMEOUT).await.is_err() {
             return Some("not up to date with a leader");
         }
@@ -64,7 +67,8 @@ fn check_majority(info: &v1::GetClusterInfoResponse) -> Result<(), String> {
     let is_available = |member: &&v1::MemberInfo| {
         let has_room = member.free_bytes.is_none_or(|free| free >= member.min_free_bytes);
         let is_healthy = member.disk_problem.is_empty() && has_room && member.lag_entries <= LAG_ENTRIES_MAX;
-        member.node_id != own_id && member.reachable && !member.draining && is_healthy
+        let is_stalled = member.replication.as_ref().is_some_and(replication::is_stalled);
+        member.node_id != own_id && member.reachable && !member.draining && is_healthy && !is_stalled
     };
     match (voters.clone().filter(is_available).count(), voters.count()) {
         (available, all) if available > all / 2 => Ok(()),

@@ -8,7 +8,7 @@ mod drain;
 pub mod join;
 mod members;
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use prost::Message;
@@ -27,6 +27,9 @@ use crate::{
 
 /// A member that does not describe itself within this time is shown as unreachable.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(800);
+
+/// It gets up to this long where heartbeats travel far, or get lost.
+const DISTANT_DESCRIBE_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// A node has no leader if none with a quorum answers within this time.
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(500);
@@ -111,6 +114,9 @@ impl Api {
                 .map(|running| running.encode_to_vec().into())
                 .collect(),
             snapshot_needs_bytes: self.raft.snapshot_needs_bytes().unwrap_or(0),
+            commit_wait_ms: Some(micros(self.raft.commit_wait()) / 1_000),
+            abstained_ms_ago: self.raft.since_abstention().map(|since| micros(since) / 1_000),
+            replication: self.raft.replication().into_iter().map(member_replication).collect(),
         }
     }
 
@@ -181,7 +187,11 @@ impl Api {
         let mut asked: FuturesUnordered<_> =
             status.members.iter().map(|member| async move { (member, self.ask(member).await) }).collect();
         let (mut members, mut reports) = (Vec::new(), Vec::new());
-        while let Some((member, described)) = asked.next().await {
+        let mut replications = BTreeMap::new();
+        while let Some((member, mut described)) = asked.next().await {
+            if let Ok(described) = &mut described {
+                replications.insert(member.node_id, std::mem::take(&mut described.replication));
+            }
             reports.extend(described.as_ref().ok().and_then(|described| described.archive_report.clone()));
             members.push(self.member_info(member, described));
         }
@@ -207,6 +217,11 @@ impl Api {
             .map(|member| (member.term, member.node_id))
             .max()
             .unwrap_or((status.term, status.leader.unwrap_or(0)));
+        for progress in replications.remove(&leader_id).unwrap_or_default() {
+            if let Some(member) = members.iter_mut().find(|member| member.node_id == progress.node_id) {
+                member.replication = Message::decode(progress.replication).ok();
+            }
+        }
         v1::GetClusterInfoResponse {
             cluster_id: identity.cluster_id.to_vec().into(),
             cluster_identity: self.reads.cluster_identity().to_string(),
@@ -228,8 +243,9 @@ impl Api {
             return Ok(self.describe().await);
         }
         let (peer, asked) = (self.raft.peer(member), self.raft.contacts().ask());
-        let answer =
-            tokio::time::timeout(DESCRIBE_TIMEOUT, peer.describe(peer::DescribeRequest::default())).await;
+        let timeout =
+            self.raft.patience_with(member.node_id).clamp(DESCRIBE_TIMEOUT, DISTANT_DESCRIBE_TIMEOUT);
+        let answer = tokio::time::timeout(timeout, peer.describe(peer::DescribeRequest::default())).await;
         let described = answer.unwrap_or(Err(PeerError::TimedOut))?;
         self.raft.contacts().learn_clock(member.node_id, asked, described.wall_clock_ms);
         Ok(described)
@@ -289,6 +305,8 @@ impl Api {
                     .filter_map(|bytes| Message::decode(bytes).ok())
                     .collect(),
                 snapshot_needs_bytes: described.snapshot_needs_bytes,
+                commit_wait_ms: described.commit_wait_ms,
+                abstained_ms_ago: described.abstained_ms_ago,
                 removal_waits_for_clock: described.removal_waits_for_clock,
                 archive_configured: described.archive_configured,
                 archive_problem: described.archive_problem,
@@ -375,6 +393,10 @@ impl Api {
             }
         }
     }
+}
+
+fn member_replication((node_id, replication): (u64, v1::Replication)) -> peer::MemberReplication {
+    peer::MemberReplication { node_id, replication: replication.encode_to_vec().into() }
 }
 
 fn costly_condition(

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemark_proto::peer::peer_server;
 use tidemark_raft::{
-    network::{FROM_ADDRESS, grpc::GrpcTransport},
+    network::{FROM_ADDRESS, grpc::GrpcTransport, traffic::Traffic},
     peer::{Lane, Peer, PeerAddress, Transport},
     stores::Stores,
 };
@@ -40,6 +40,10 @@ impl Transport for MovedMembers {
 
     fn use_stores(&self, stores: Stores) {
         self.transport.use_stores(stores);
+    }
+
+    fn traffic(&self) -> Traffic {
+        self.transport.traffic()
     }
 
     fn moved_to(&self, node_id: u64) -> Option<String> {

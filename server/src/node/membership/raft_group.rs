@@ -87,10 +87,10 @@ pub(in crate::node) async fn start_group(
         engine: parts.engine,
         segment_bytes: segment_bytes(&config),
         log_cache_bytes: config.raft.log_cache_bytes,
-        append_body_bytes: config.limits.peer_append_bytes,
+        append_body_bytes: config.limits.peer_append_bytes.min(tidemark_raft::log::ENTRY_BYTES_MAX / 2),
         timing: tidemark_raft::Timing {
             heartbeat_ms: config.raft.heartbeat_ms,
-            election_min_ms: config.raft.election_min_ms,
+            election_min_ms: config.raft.effective_election_min_ms(),
             election_max_ms: config.raft.election_max_ms,
         },
         retention: tidemark_raft::Retention {

@@ -11,7 +11,7 @@ use tidemark_raft::{
     Identity,
     environment::SystemRandom,
     founding::{Newcomer, Step},
-    network::tls::Certificates,
+    network::{tls::Certificates, traffic::Traffic, watchdog::OfMember},
     vfs::RealVfs,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -61,11 +61,12 @@ pub(in crate::node) async fn joined(
     let server = Server::builder()
         .add_service(caller.clone())
         .add_service(AdmissionServer::new(Admissions::for_peers(Weak::new(), newcomer.response())));
+    let watchdog = || OfMember::new(Traffic::default(), PROBE_TIMEOUT);
     let never = CancellationToken::new();
     // Dropping the server closes its listener, and shuts its connections down.
     let joined = tokio::select! {
         entered = enter(config, certificates, &newcomer, &caller, origin) => entered?,
-        served = serve_members(server, certificates.cloned(), listener, &never) => {
+        served = serve_members(server, certificates.cloned(), listener, watchdog, &never) => {
             let source = served.map_or_else(io::Error::other, |()| io::Error::other("the listener ended"));
             return Err(StartError::Listen { address: address.clone(), source });
         }

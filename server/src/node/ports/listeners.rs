@@ -1,6 +1,6 @@
 //! The listeners of a node: one for clients and one for the other members.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use prost_types::FileDescriptorSet;
@@ -21,6 +21,7 @@ use tidemark_raft::{
         grpc::{GrpcOptions, PeerIdentity, server as peer_server},
         listener::Listener,
         tls::Certificates,
+        watchdog::{OfClient, OfMember, PING_TIMEOUT, Watched},
     },
 };
 use tokio::{
@@ -81,13 +82,13 @@ pub(in crate::node) async fn serve_peers(
         .initial_stream_window_size(PEER_STREAM_WINDOW_BYTES)
         .initial_connection_window_size(PEER_CONNECTION_WINDOW_BYTES)
         .max_frame_size(PEER_FRAME_BYTES)
-        // A member that is gone without a word would keep its streams, and the consumers that they carry.
         .http2_keepalive_interval(Some(grpc.keep_alive))
-        .http2_keepalive_timeout(Some(grpc.keep_alive))
+        .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX))
         .add_service(peer_server(identity, raft.stores().clone(), raft.peer_service(), &grpc))
         .add_service(AdmissionServer::new(admissions));
-    report(serve_members(server, grpc.certificates, listener, &stop).await, "peers", &stop, &ended);
+    let watchdog = || OfMember::new(raft.contacts().traffic().clone(), grpc.keep_alive);
+    report(serve_members(server, grpc.certificates, listener, watchdog, &stop).await, "peers", &stop, &ended);
 }
 
 /// Serves a peer listener, with TLS if members have certificates.
@@ -95,23 +96,25 @@ pub(in crate::node) async fn serve_members(
     server: tonic::transport::server::Router,
     certificates: Option<Certificates>,
     listener: Listener,
+    watchdog: impl Fn() -> OfMember,
     stop: &CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
+    let connections = listener.members();
     match certificates {
         Some(certificates) if certificates.are_optional() => {
-            server
-                .serve_with_incoming_shutdown(
-                    certificates.secure_or_plain(listener.members()),
-                    stop.cancelled(),
-                )
-                .await
+            let connections =
+                certificates.secure_or_plain(connections).map_ok(|stream| Watched::new(stream, watchdog()));
+            server.serve_with_incoming_shutdown(connections, stop.cancelled()).await
         }
         Some(certificates) => {
-            server
-                .serve_with_incoming_shutdown(certificates.secure(listener.members()), stop.cancelled())
-                .await
+            let connections =
+                certificates.secure(connections).map_ok(|stream| Watched::new(stream, watchdog()));
+            server.serve_with_incoming_shutdown(connections, stop.cancelled()).await
         }
-        None => server.serve_with_incoming_shutdown(listener.members(), stop.cancelled()).await,
+        None => {
+            let connections = connections.map_ok(|stream| Watched::new(stream, watchdog()));
+            server.serve_with_incoming_shutdown(connections, stop.cancelled()).await
+        }
     }
 }
 
@@ -175,7 +178,8 @@ pub(in crate::node) async fn serve_clients(
         .initial_connection_window_size(CLIENT_CONNECTION_WINDOW_BYTES)
         .max_frame_size(CLIENT_FRAME_BYTES)
         .http2_max_header_list_size(CLIENT_HEADER_BYTES)
-        .http2_keepalive_interval(Some(Duration::from_secs(10)))
+        .http2_keepalive_interval(Some(OfClient::PING_INTERVAL))
+        .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .http2_max_pending_accept_reset_streams(Some(GIVEN_UP_CALLS_MAX));
     if cfg!(feature = "console")
         && config.http.enabled
@@ -192,6 +196,7 @@ pub(in crate::node) async fn serve_clients(
     );
     let connections =
         connections.map_ok(|accepted| accepted.attach(|caller| api.access().connections.open(caller)));
+    let connections = connections.map_ok(|accepted| Watched::new(accepted, OfClient::default()));
     let served = async {
         if !config.http.enabled {
             return server.serve_with_incoming_shutdown(grpc, connections, stop.cancelled()).await;

@@ -56,8 +56,8 @@ pub(super) struct SlewedClock {
 /// The first time that a leadership stamps: that of the own clock, or the right one if the own one is wrong, but never before
 /// the replicated clock.
 pub(super) fn first_ms(own_ms: u64, applied_ms: u64, clocks: &Clocks, offset_max_ms: u64) -> u64 {
-    let is_wrong = |reference_ms: &u64| own_ms.abs_diff(*reference_ms) > offset_max_ms;
-    clocks.reference_ms().filter(is_wrong).unwrap_or(own_ms).max(applied_ms)
+    let is_wrong = clocks.ahead_ms(own_ms).is_some_and(|ahead_ms| ahead_ms.unsigned_abs() > offset_max_ms);
+    clocks.reference_ms().filter(|_| is_wrong).unwrap_or(own_ms).max(applied_ms)
 }
 
 impl SlewedClock {

@@ -89,7 +89,7 @@ impl Forwarder {
             return Some(link.outgoing.clone());
         }
         let member = self.raft.status().members.into_iter().find(|member| member.node_id == leader)?;
-        let peer = self.raft.peer(&member);
+        let peer = self.raft.forwarding_peer(&member);
         let (outgoing, inbox) = mpsc::channel(LINK_REQUESTS);
         let leadership = self.raft.leadership();
         self.environment.executor.spawn(Box::pin(run(peer, inbox, leader, leadership)));

@@ -1,0 +1,108 @@
+//! Counts the bytes that members receive from each other. Heartbeats carry the counts back, so a sender can tell a slow transfer
+//! from one that stands still (ADR 064).
+//!
+//! **Invariant**: no count feeds a commit, a vote or a read.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tidemark_proto::peer::ReceivedBytes;
+use tokio::time::Instant;
+
+use crate::{peer::Lane, types::NodeId};
+
+/// A transfer is given up when none of its bytes has arrived for this long. Linux needs over three seconds to find a smaller
+/// packet size, and TCP as long again as an outage has lasted.
+pub const STANDSTILL_MAX: Duration = Duration::from_secs(8);
+
+/// The same for a member of an earlier release, which reports no counts. Only its responses show that a transfer moves.
+const UNCOUNTED_STANDSTILL_MAX: Duration = Duration::from_secs(60);
+
+/// What a member knows about the bytes between it and the others. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Traffic(Arc<Mutex<BTreeMap<NodeId, Arc<MemberTraffic>>>>);
+
+impl Traffic {
+    /// The bytes between this member and `member`.
+    pub fn with(&self, member: NodeId) -> Arc<MemberTraffic> {
+        Arc::clone(self.0.lock().entry(member).or_default())
+    }
+}
+
+/// The bytes between this member and one other.
+#[derive(Debug, Default)]
+pub struct MemberTraffic {
+    append: AtomicU64,
+    snapshot: AtomicU64,
+    forward: AtomicU64,
+    report: Mutex<Report>,
+}
+
+/// What the other member has said in its latest heartbeat, or in its response to one.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Report {
+    at: Option<Instant>,
+    received: Option<ReceivedBytes>,
+    /// How often its heartbeats have resumed after an interruption.
+    pub(super) resumptions: u64,
+}
+
+impl Report {
+    /// The bytes that it has received from this member on `lane`; 0 if it does not count them.
+    pub(super) fn received(&self, lane: Lane) -> u64 {
+        let received = self.received.unwrap_or_default();
+        match lane {
+            Lane::Append => received.append,
+            Lane::Snapshot => received.snapshot,
+            Lane::Forward => received.forward,
+            Lane::Control | Lane::Consume | Lane::Status => 0,
+        }
+    }
+
+    /// How long a transfer to it may show no sign of moving.
+    pub(super) fn standstill_max(&self) -> Duration {
+        let is_uncounted = self.at.is_some() && self.received.is_none();
+        if is_uncounted { UNCOUNTED_STANDSTILL_MAX } else { STANDSTILL_MAX }
+    }
+}
+
+impl MemberTraffic {
+    /// Counts bytes that have arrived from the other member, whether or not they complete a message.
+    pub fn count(&self, lane: Lane, bytes: u64) {
+        let counter = match lane {
+            Lane::Append => &self.append,
+            Lane::Snapshot => &self.snapshot,
+            Lane::Forward => &self.forward,
+            Lane::Control | Lane::Consume | Lane::Status => return,
+        };
+        counter.fetch_add(bytes, Relaxed);
+    }
+
+    /// The bytes that have arrived from the other member since this one started.
+    pub(super) fn received(&self) -> ReceivedBytes {
+        ReceivedBytes {
+            append: self.append.load(Relaxed),
+            snapshot: self.snapshot.load(Relaxed),
+            forward: self.forward.load(Relaxed),
+        }
+    }
+
+    /// Takes over the counts of the other member. A gap of more than `gap_max` since its last ones is an interruption.
+    pub(super) fn learn(&self, received: Option<ReceivedBytes>, gap_max: Duration) {
+        let mut report = self.report.lock();
+        let was_interrupted = report.at.is_none_or(|at| at.elapsed() > gap_max);
+        let resumptions = report.resumptions + u64::from(was_interrupted);
+        *report = Report { at: Some(Instant::now()), received, resumptions };
+    }
+
+    pub(super) fn report(&self) -> Report {
+        *self.report.lock()
+    }
+}
