@@ -1051,8 +1051,8 @@ type MemberInfo struct {
 	BecomesVoter bool `protobuf:"varint,25,opt,name=becomes_voter,json=becomesVoter,proto3" json:"becomes_voter,omitempty"`
 	// Random identity of its data directory, 16 bytes; empty until a leader has learned it.
 	StoreId []byte `protobuf:"bytes,26,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
-	// The member's wall clock minus the lower median of the voters' clocks. Absent if too few voters answered within 100
-	// ms.
+	// The member's wall clock minus the lower median of the voters' clocks, less what the round trips leave uncertain.
+	// Absent if too few voters answered.
 	ClockOffsetMs *int64 `protobuf:"zigzag64,27,opt,name=clock_offset_ms,json=clockOffsetMs,proto3,oneof" json:"clock_offset_ms,omitempty"`
 	// The same offset for the time that the member stamps into new entries. Set only for the leader.
 	StampOffsetMs *int64 `protobuf:"zigzag64,28,opt,name=stamp_offset_ms,json=stampOffsetMs,proto3,oneof" json:"stamp_offset_ms,omitempty"`
@@ -1094,8 +1094,14 @@ type MemberInfo struct {
 	Operations []*Operation `protobuf:"bytes,46,rep,name=operations,proto3" json:"operations,omitempty"`
 	// Set while it refuses a snapshot for lack of disk space: the free bytes that it needs beyond `min_free_bytes`.
 	SnapshotNeedsBytes uint64 `protobuf:"varint,47,opt,name=snapshot_needs_bytes,json=snapshotNeedsBytes,proto3" json:"snapshot_needs_bytes,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// How long the cluster has been unable to commit, as far as this member knows. Absent if its release does not report it.
+	CommitWaitMs *uint64 `protobuf:"varint,48,opt,name=commit_wait_ms,json=commitWaitMs,proto3,oneof" json:"commit_wait_ms,omitempty"`
+	// The time since it last gave up leadership because its entries reached no majority. Absent: not since it started.
+	AbstainedMsAgo *uint64 `protobuf:"varint,49,opt,name=abstained_ms_ago,json=abstainedMsAgo,proto3,oneof" json:"abstained_ms_ago,omitempty"`
+	// Its progress, as the leader sees it. Absent if no leader has answered, or its release does not report it.
+	Replication   *Replication `protobuf:"bytes,50,opt,name=replication,proto3" json:"replication,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MemberInfo) Reset() {
@@ -1457,6 +1463,135 @@ func (x *MemberInfo) GetSnapshotNeedsBytes() uint64 {
 	return 0
 }
 
+func (x *MemberInfo) GetCommitWaitMs() uint64 {
+	if x != nil && x.CommitWaitMs != nil {
+		return *x.CommitWaitMs
+	}
+	return 0
+}
+
+func (x *MemberInfo) GetAbstainedMsAgo() uint64 {
+	if x != nil && x.AbstainedMsAgo != nil {
+		return *x.AbstainedMsAgo
+	}
+	return 0
+}
+
+func (x *MemberInfo) GetReplication() *Replication {
+	if x != nil {
+		return x.Replication
+	}
+	return nil
+}
+
+type Replication struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How long the leader has had the oldest entry that the member lacks, at least. 0: it lacks none.
+	WaitMs uint64 `protobuf:"varint,1,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// The same for the oldest entry that it has not applied.
+	ApplyWaitMs uint64 `protobuf:"varint,2,opt,name=apply_wait_ms,json=applyWaitMs,proto3" json:"apply_wait_ms,omitempty"`
+	// The time since it answered a heartbeat.
+	SilentMs uint64 `protobuf:"varint,3,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
+	// The rate at which it has received entries or a snapshot in the last five seconds. Absent if that is not known.
+	BytesPerSecond *uint64 `protobuf:"varint,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3,oneof" json:"bytes_per_second,omitempty"`
+	// It has spent most of the last seconds writing its log.
+	IsDiskBusy bool `protobuf:"varint,5,opt,name=is_disk_busy,json=isDiskBusy,proto3" json:"is_disk_busy,omitempty"`
+	// The leader's latest error with it, if that is recent and no entry has been acknowledged since.
+	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// That error is the member's answer, not a failure of the network.
+	IsRefused bool `protobuf:"varint,7,opt,name=is_refused,json=isRefused,proto3" json:"is_refused,omitempty"`
+	// It lacks an entry that it had acknowledged, and has to be replaced.
+	HasLostEntries bool `protobuf:"varint,8,opt,name=has_lost_entries,json=hasLostEntries,proto3" json:"has_lost_entries,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Replication) Reset() {
+	*x = Replication{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Replication) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Replication) ProtoMessage() {}
+
+func (x *Replication) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Replication.ProtoReflect.Descriptor instead.
+func (*Replication) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Replication) GetWaitMs() uint64 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+func (x *Replication) GetApplyWaitMs() uint64 {
+	if x != nil {
+		return x.ApplyWaitMs
+	}
+	return 0
+}
+
+func (x *Replication) GetSilentMs() uint64 {
+	if x != nil {
+		return x.SilentMs
+	}
+	return 0
+}
+
+func (x *Replication) GetBytesPerSecond() uint64 {
+	if x != nil && x.BytesPerSecond != nil {
+		return *x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *Replication) GetIsDiskBusy() bool {
+	if x != nil {
+		return x.IsDiskBusy
+	}
+	return false
+}
+
+func (x *Replication) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Replication) GetIsRefused() bool {
+	if x != nil {
+		return x.IsRefused
+	}
+	return false
+}
+
+func (x *Replication) GetHasLostEntries() bool {
+	if x != nil {
+		return x.HasLostEntries
+	}
+	return false
+}
+
 type Operation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For people. It continues "node 2 …".
@@ -1471,7 +1606,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1618,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1631,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Operation) GetWhat() string {
@@ -1535,7 +1670,7 @@ type CostlyCondition struct {
 
 func (x *CostlyCondition) Reset() {
 	*x = CostlyCondition{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1682,7 @@ func (x *CostlyCondition) String() string {
 func (*CostlyCondition) ProtoMessage() {}
 
 func (x *CostlyCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1695,7 @@ func (x *CostlyCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CostlyCondition.ProtoReflect.Descriptor instead.
 func (*CostlyCondition) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CostlyCondition) GetBoundary() string {
@@ -1594,7 +1729,7 @@ type CompareReplicasRequest struct {
 
 func (x *CompareReplicasRequest) Reset() {
 	*x = CompareReplicasRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1741,7 @@ func (x *CompareReplicasRequest) String() string {
 func (*CompareReplicasRequest) ProtoMessage() {}
 
 func (x *CompareReplicasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1754,7 @@ func (x *CompareReplicasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareReplicasRequest.ProtoReflect.Descriptor instead.
 func (*CompareReplicasRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CompareReplicasRequest) GetTimeoutMs() uint32 {
@@ -1640,7 +1775,7 @@ type CompareReplicasResponse struct {
 
 func (x *CompareReplicasResponse) Reset() {
 	*x = CompareReplicasResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1787,7 @@ func (x *CompareReplicasResponse) String() string {
 func (*CompareReplicasResponse) ProtoMessage() {}
 
 func (x *CompareReplicasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1800,7 @@ func (x *CompareReplicasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareReplicasResponse.ProtoReflect.Descriptor instead.
 func (*CompareReplicasResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CompareReplicasResponse) GetEqual() bool {
@@ -1696,7 +1831,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +1843,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,7 +1856,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReplicaDigest) GetNodeId() uint64 {
@@ -1767,7 +1902,7 @@ type GetActivityRequest struct {
 
 func (x *GetActivityRequest) Reset() {
 	*x = GetActivityRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1914,7 @@ func (x *GetActivityRequest) String() string {
 func (*GetActivityRequest) ProtoMessage() {}
 
 func (x *GetActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1927,7 @@ func (x *GetActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivityRequest.ProtoReflect.Descriptor instead.
 func (*GetActivityRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 type GetActivityResponse struct {
@@ -1807,7 +1942,7 @@ type GetActivityResponse struct {
 
 func (x *GetActivityResponse) Reset() {
 	*x = GetActivityResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1954,7 @@ func (x *GetActivityResponse) String() string {
 func (*GetActivityResponse) ProtoMessage() {}
 
 func (x *GetActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1967,7 @@ func (x *GetActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivityResponse.ProtoReflect.Descriptor instead.
 func (*GetActivityResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetActivityResponse) GetMinutes() []*ActivityMinute {
@@ -1865,7 +2000,7 @@ type ActivityMinute struct {
 
 func (x *ActivityMinute) Reset() {
 	*x = ActivityMinute{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +2012,7 @@ func (x *ActivityMinute) String() string {
 func (*ActivityMinute) ProtoMessage() {}
 
 func (x *ActivityMinute) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +2025,7 @@ func (x *ActivityMinute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityMinute.ProtoReflect.Descriptor instead.
 func (*ActivityMinute) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ActivityMinute) GetStartMs() uint64 {
@@ -1932,7 +2067,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1944,7 +2079,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1957,7 +2092,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DrainRequest) GetNodeId() uint64 {
@@ -1984,7 +2119,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1996,7 +2131,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2009,7 +2144,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DrainResponse) GetWaitingFor() string {
@@ -2033,7 +2168,7 @@ type ListConnectionsRequest struct {
 
 func (x *ListConnectionsRequest) Reset() {
 	*x = ListConnectionsRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2180,7 @@ func (x *ListConnectionsRequest) String() string {
 func (*ListConnectionsRequest) ProtoMessage() {}
 
 func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2193,7 @@ func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsRequest.ProtoReflect.Descriptor instead.
 func (*ListConnectionsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListConnectionsRequest) GetNodeId() uint64 {
@@ -2094,7 +2229,7 @@ type ListConnectionsResponse struct {
 
 func (x *ListConnectionsResponse) Reset() {
 	*x = ListConnectionsResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2241,7 @@ func (x *ListConnectionsResponse) String() string {
 func (*ListConnectionsResponse) ProtoMessage() {}
 
 func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2254,7 @@ func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsResponse.ProtoReflect.Descriptor instead.
 func (*ListConnectionsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListConnectionsResponse) GetConnections() []*ClientConnection {
@@ -2158,7 +2293,7 @@ type ClientConnection struct {
 
 func (x *ClientConnection) Reset() {
 	*x = ClientConnection{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2305,7 @@ func (x *ClientConnection) String() string {
 func (*ClientConnection) ProtoMessage() {}
 
 func (x *ClientConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2318,7 @@ func (x *ClientConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientConnection.ProtoReflect.Descriptor instead.
 func (*ClientConnection) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ClientConnection) GetId() uint64 {
@@ -2261,7 +2396,7 @@ type ConnectedReader struct {
 
 func (x *ConnectedReader) Reset() {
 	*x = ConnectedReader{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2408,7 @@ func (x *ConnectedReader) String() string {
 func (*ConnectedReader) ProtoMessage() {}
 
 func (x *ConnectedReader) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2421,7 @@ func (x *ConnectedReader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectedReader.ProtoReflect.Descriptor instead.
 func (*ConnectedReader) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConnectedReader) GetBoundary() string {
@@ -2348,7 +2483,7 @@ type GetDiagnosticsRequest struct {
 
 func (x *GetDiagnosticsRequest) Reset() {
 	*x = GetDiagnosticsRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2360,7 +2495,7 @@ func (x *GetDiagnosticsRequest) String() string {
 func (*GetDiagnosticsRequest) ProtoMessage() {}
 
 func (x *GetDiagnosticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2373,7 +2508,7 @@ func (x *GetDiagnosticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiagnosticsRequest.ProtoReflect.Descriptor instead.
 func (*GetDiagnosticsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetDiagnosticsRequest) GetNodeId() uint64 {
@@ -2400,7 +2535,7 @@ type GetDiagnosticsResponse struct {
 
 func (x *GetDiagnosticsResponse) Reset() {
 	*x = GetDiagnosticsResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2547,7 @@ func (x *GetDiagnosticsResponse) String() string {
 func (*GetDiagnosticsResponse) ProtoMessage() {}
 
 func (x *GetDiagnosticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2560,7 @@ func (x *GetDiagnosticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiagnosticsResponse.ProtoReflect.Descriptor instead.
 func (*GetDiagnosticsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetDiagnosticsResponse) GetConfiguration() string {
@@ -2483,7 +2618,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2495,7 +2630,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2508,7 +2643,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ArchiveStatus) GetState() ArchiveState {
@@ -2600,7 +2735,7 @@ type ArchiveWindow struct {
 
 func (x *ArchiveWindow) Reset() {
 	*x = ArchiveWindow{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2612,7 +2747,7 @@ func (x *ArchiveWindow) String() string {
 func (*ArchiveWindow) ProtoMessage() {}
 
 func (x *ArchiveWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2625,7 +2760,7 @@ func (x *ArchiveWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveWindow.ProtoReflect.Descriptor instead.
 func (*ArchiveWindow) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ArchiveWindow) GetTimeline() uint64 {
@@ -2667,7 +2802,7 @@ type StartArchiveRequest struct {
 
 func (x *StartArchiveRequest) Reset() {
 	*x = StartArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2814,7 @@ func (x *StartArchiveRequest) String() string {
 func (*StartArchiveRequest) ProtoMessage() {}
 
 func (x *StartArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2827,7 @@ func (x *StartArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartArchiveRequest.ProtoReflect.Descriptor instead.
 func (*StartArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StartArchiveRequest) GetKeepMs() uint64 {
@@ -2751,7 +2886,7 @@ type StartArchiveResponse struct {
 
 func (x *StartArchiveResponse) Reset() {
 	*x = StartArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +2898,7 @@ func (x *StartArchiveResponse) String() string {
 func (*StartArchiveResponse) ProtoMessage() {}
 
 func (x *StartArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +2911,7 @@ func (x *StartArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartArchiveResponse.ProtoReflect.Descriptor instead.
 func (*StartArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StartArchiveResponse) GetStarted() bool {
@@ -2843,7 +2978,7 @@ type StopArchiveRequest struct {
 
 func (x *StopArchiveRequest) Reset() {
 	*x = StopArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +2990,7 @@ func (x *StopArchiveRequest) String() string {
 func (*StopArchiveRequest) ProtoMessage() {}
 
 func (x *StopArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +3003,7 @@ func (x *StopArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopArchiveRequest.ProtoReflect.Descriptor instead.
 func (*StopArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 type StopArchiveResponse struct {
@@ -2879,7 +3014,7 @@ type StopArchiveResponse struct {
 
 func (x *StopArchiveResponse) Reset() {
 	*x = StopArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2891,7 +3026,7 @@ func (x *StopArchiveResponse) String() string {
 func (*StopArchiveResponse) ProtoMessage() {}
 
 func (x *StopArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2904,7 +3039,7 @@ func (x *StopArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopArchiveResponse.ProtoReflect.Descriptor instead.
 func (*StopArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 type FlushArchiveRequest struct {
@@ -2915,7 +3050,7 @@ type FlushArchiveRequest struct {
 
 func (x *FlushArchiveRequest) Reset() {
 	*x = FlushArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +3062,7 @@ func (x *FlushArchiveRequest) String() string {
 func (*FlushArchiveRequest) ProtoMessage() {}
 
 func (x *FlushArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3075,7 @@ func (x *FlushArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushArchiveRequest.ProtoReflect.Descriptor instead.
 func (*FlushArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 type FlushArchiveResponse struct {
@@ -2953,7 +3088,7 @@ type FlushArchiveResponse struct {
 
 func (x *FlushArchiveResponse) Reset() {
 	*x = FlushArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3100,7 @@ func (x *FlushArchiveResponse) String() string {
 func (*FlushArchiveResponse) ProtoMessage() {}
 
 func (x *FlushArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3113,7 @@ func (x *FlushArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushArchiveResponse.ProtoReflect.Descriptor instead.
 func (*FlushArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FlushArchiveResponse) GetRestorableToMs() uint64 {
@@ -2998,7 +3133,7 @@ type ScrubArchiveRequest struct {
 
 func (x *ScrubArchiveRequest) Reset() {
 	*x = ScrubArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3010,7 +3145,7 @@ func (x *ScrubArchiveRequest) String() string {
 func (*ScrubArchiveRequest) ProtoMessage() {}
 
 func (x *ScrubArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3023,7 +3158,7 @@ func (x *ScrubArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubArchiveRequest.ProtoReflect.Descriptor instead.
 func (*ScrubArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ScrubArchiveRequest) GetConfirm() bool {
@@ -3045,7 +3180,7 @@ type ScrubArchiveResponse struct {
 
 func (x *ScrubArchiveResponse) Reset() {
 	*x = ScrubArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3192,7 @@ func (x *ScrubArchiveResponse) String() string {
 func (*ScrubArchiveResponse) ProtoMessage() {}
 
 func (x *ScrubArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3205,7 @@ func (x *ScrubArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubArchiveResponse.ProtoReflect.Descriptor instead.
 func (*ScrubArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ScrubArchiveResponse) GetScrubId() uint64 {
@@ -3143,7 +3278,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x11quorum_contact_ms\x18\x03 \x01(\x04H\x00R\x0fquorumContactMs\x88\x01\x01\x12\"\n" +
 	"\rwall_clock_ms\x18\x04 \x01(\x04R\vwallClockMs\x12!\n" +
 	"\fundecided_ms\x18\x05 \x01(\x04R\vundecidedMsB\x14\n" +
-	"\x12_quorum_contact_ms\"\xc4\x0f\n" +
+	"\x12_quorum_contact_ms\"\x82\x11\n" +
 	"\n" +
 	"MemberInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
@@ -3200,13 +3335,30 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"operations\x18. \x03(\v2\x16.tidemark.v1.OperationR\n" +
 	"operations\x120\n" +
-	"\x14snapshot_needs_bytes\x18/ \x01(\x04R\x12snapshotNeedsBytesB\x12\n" +
+	"\x14snapshot_needs_bytes\x18/ \x01(\x04R\x12snapshotNeedsBytes\x12)\n" +
+	"\x0ecommit_wait_ms\x180 \x01(\x04H\x06R\fcommitWaitMs\x88\x01\x01\x12-\n" +
+	"\x10abstained_ms_ago\x181 \x01(\x04H\aR\x0eabstainedMsAgo\x88\x01\x01\x12:\n" +
+	"\vreplication\x182 \x01(\v2\x18.tidemark.v1.ReplicationR\vreplicationB\x12\n" +
 	"\x10_clock_offset_msB\x12\n" +
 	"\x10_stamp_offset_msB\r\n" +
 	"\v_free_bytesB\x1c\n" +
 	"\x1a_certificate_expires_at_msB!\n" +
 	"\x1f_peer_certificate_expires_at_msB\x12\n" +
-	"\x10_indexed_percent\"c\n" +
+	"\x10_indexed_percentB\x11\n" +
+	"\x0f_commit_wait_msB\x13\n" +
+	"\x11_abstained_ms_ago\"\xac\x02\n" +
+	"\vReplication\x12\x17\n" +
+	"\await_ms\x18\x01 \x01(\x04R\x06waitMs\x12\"\n" +
+	"\rapply_wait_ms\x18\x02 \x01(\x04R\vapplyWaitMs\x12\x1b\n" +
+	"\tsilent_ms\x18\x03 \x01(\x04R\bsilentMs\x12-\n" +
+	"\x10bytes_per_second\x18\x04 \x01(\x04H\x00R\x0ebytesPerSecond\x88\x01\x01\x12 \n" +
+	"\fis_disk_busy\x18\x05 \x01(\bR\n" +
+	"isDiskBusy\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"is_refused\x18\a \x01(\bR\tisRefused\x12(\n" +
+	"\x10has_lost_entries\x18\b \x01(\bR\x0ehasLostEntriesB\x13\n" +
+	"\x11_bytes_per_second\"c\n" +
 	"\tOperation\x12\x12\n" +
 	"\x04what\x18\x01 \x01(\tR\x04what\x12\x18\n" +
 	"\apercent\x18\x02 \x01(\rR\apercent\x12\x1c\n" +
@@ -3367,7 +3519,7 @@ func file_tidemark_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemark_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_tidemark_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                  // 0: tidemark.v1.NodeState
 	(Role)(0),                       // 1: tidemark.v1.Role
@@ -3386,32 +3538,33 @@ var file_tidemark_v1_cluster_proto_goTypes = []any{
 	(*GetNodeStateRequest)(nil),     // 14: tidemark.v1.GetNodeStateRequest
 	(*GetNodeStateResponse)(nil),    // 15: tidemark.v1.GetNodeStateResponse
 	(*MemberInfo)(nil),              // 16: tidemark.v1.MemberInfo
-	(*Operation)(nil),               // 17: tidemark.v1.Operation
-	(*CostlyCondition)(nil),         // 18: tidemark.v1.CostlyCondition
-	(*CompareReplicasRequest)(nil),  // 19: tidemark.v1.CompareReplicasRequest
-	(*CompareReplicasResponse)(nil), // 20: tidemark.v1.CompareReplicasResponse
-	(*ReplicaDigest)(nil),           // 21: tidemark.v1.ReplicaDigest
-	(*GetActivityRequest)(nil),      // 22: tidemark.v1.GetActivityRequest
-	(*GetActivityResponse)(nil),     // 23: tidemark.v1.GetActivityResponse
-	(*ActivityMinute)(nil),          // 24: tidemark.v1.ActivityMinute
-	(*DrainRequest)(nil),            // 25: tidemark.v1.DrainRequest
-	(*DrainResponse)(nil),           // 26: tidemark.v1.DrainResponse
-	(*ListConnectionsRequest)(nil),  // 27: tidemark.v1.ListConnectionsRequest
-	(*ListConnectionsResponse)(nil), // 28: tidemark.v1.ListConnectionsResponse
-	(*ClientConnection)(nil),        // 29: tidemark.v1.ClientConnection
-	(*ConnectedReader)(nil),         // 30: tidemark.v1.ConnectedReader
-	(*GetDiagnosticsRequest)(nil),   // 31: tidemark.v1.GetDiagnosticsRequest
-	(*GetDiagnosticsResponse)(nil),  // 32: tidemark.v1.GetDiagnosticsResponse
-	(*ArchiveStatus)(nil),           // 33: tidemark.v1.ArchiveStatus
-	(*ArchiveWindow)(nil),           // 34: tidemark.v1.ArchiveWindow
-	(*StartArchiveRequest)(nil),     // 35: tidemark.v1.StartArchiveRequest
-	(*StartArchiveResponse)(nil),    // 36: tidemark.v1.StartArchiveResponse
-	(*StopArchiveRequest)(nil),      // 37: tidemark.v1.StopArchiveRequest
-	(*StopArchiveResponse)(nil),     // 38: tidemark.v1.StopArchiveResponse
-	(*FlushArchiveRequest)(nil),     // 39: tidemark.v1.FlushArchiveRequest
-	(*FlushArchiveResponse)(nil),    // 40: tidemark.v1.FlushArchiveResponse
-	(*ScrubArchiveRequest)(nil),     // 41: tidemark.v1.ScrubArchiveRequest
-	(*ScrubArchiveResponse)(nil),    // 42: tidemark.v1.ScrubArchiveResponse
+	(*Replication)(nil),             // 17: tidemark.v1.Replication
+	(*Operation)(nil),               // 18: tidemark.v1.Operation
+	(*CostlyCondition)(nil),         // 19: tidemark.v1.CostlyCondition
+	(*CompareReplicasRequest)(nil),  // 20: tidemark.v1.CompareReplicasRequest
+	(*CompareReplicasResponse)(nil), // 21: tidemark.v1.CompareReplicasResponse
+	(*ReplicaDigest)(nil),           // 22: tidemark.v1.ReplicaDigest
+	(*GetActivityRequest)(nil),      // 23: tidemark.v1.GetActivityRequest
+	(*GetActivityResponse)(nil),     // 24: tidemark.v1.GetActivityResponse
+	(*ActivityMinute)(nil),          // 25: tidemark.v1.ActivityMinute
+	(*DrainRequest)(nil),            // 26: tidemark.v1.DrainRequest
+	(*DrainResponse)(nil),           // 27: tidemark.v1.DrainResponse
+	(*ListConnectionsRequest)(nil),  // 28: tidemark.v1.ListConnectionsRequest
+	(*ListConnectionsResponse)(nil), // 29: tidemark.v1.ListConnectionsResponse
+	(*ClientConnection)(nil),        // 30: tidemark.v1.ClientConnection
+	(*ConnectedReader)(nil),         // 31: tidemark.v1.ConnectedReader
+	(*GetDiagnosticsRequest)(nil),   // 32: tidemark.v1.GetDiagnosticsRequest
+	(*GetDiagnosticsResponse)(nil),  // 33: tidemark.v1.GetDiagnosticsResponse
+	(*ArchiveStatus)(nil),           // 34: tidemark.v1.ArchiveStatus
+	(*ArchiveWindow)(nil),           // 35: tidemark.v1.ArchiveWindow
+	(*StartArchiveRequest)(nil),     // 36: tidemark.v1.StartArchiveRequest
+	(*StartArchiveResponse)(nil),    // 37: tidemark.v1.StartArchiveResponse
+	(*StopArchiveRequest)(nil),      // 38: tidemark.v1.StopArchiveRequest
+	(*StopArchiveResponse)(nil),     // 39: tidemark.v1.StopArchiveResponse
+	(*FlushArchiveRequest)(nil),     // 40: tidemark.v1.FlushArchiveRequest
+	(*FlushArchiveResponse)(nil),    // 41: tidemark.v1.FlushArchiveResponse
+	(*ScrubArchiveRequest)(nil),     // 42: tidemark.v1.ScrubArchiveRequest
+	(*ScrubArchiveResponse)(nil),    // 43: tidemark.v1.ScrubArchiveResponse
 }
 var file_tidemark_v1_cluster_proto_depIdxs = []int32{
 	7,  // 0: tidemark.v1.ChangeMembersRequest.add:type_name -> tidemark.v1.AddMember
@@ -3420,50 +3573,51 @@ var file_tidemark_v1_cluster_proto_depIdxs = []int32{
 	10, // 3: tidemark.v1.ChangeMembersRequest.replace:type_name -> tidemark.v1.ReplaceMember
 	11, // 4: tidemark.v1.ChangeMembersRequest.transfer:type_name -> tidemark.v1.TransferLeadership
 	16, // 5: tidemark.v1.GetClusterInfoResponse.members:type_name -> tidemark.v1.MemberInfo
-	33, // 6: tidemark.v1.GetClusterInfoResponse.archive:type_name -> tidemark.v1.ArchiveStatus
+	34, // 6: tidemark.v1.GetClusterInfoResponse.archive:type_name -> tidemark.v1.ArchiveStatus
 	0,  // 7: tidemark.v1.GetNodeStateResponse.state:type_name -> tidemark.v1.NodeState
 	1,  // 8: tidemark.v1.MemberInfo.role:type_name -> tidemark.v1.Role
-	18, // 9: tidemark.v1.MemberInfo.costly_conditions:type_name -> tidemark.v1.CostlyCondition
-	17, // 10: tidemark.v1.MemberInfo.operations:type_name -> tidemark.v1.Operation
-	21, // 11: tidemark.v1.CompareReplicasResponse.replicas:type_name -> tidemark.v1.ReplicaDigest
-	24, // 12: tidemark.v1.GetActivityResponse.minutes:type_name -> tidemark.v1.ActivityMinute
-	29, // 13: tidemark.v1.ListConnectionsResponse.connections:type_name -> tidemark.v1.ClientConnection
-	30, // 14: tidemark.v1.ClientConnection.readers:type_name -> tidemark.v1.ConnectedReader
-	2,  // 15: tidemark.v1.ArchiveStatus.state:type_name -> tidemark.v1.ArchiveState
-	34, // 16: tidemark.v1.ArchiveStatus.windows:type_name -> tidemark.v1.ArchiveWindow
-	34, // 17: tidemark.v1.StartArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
-	34, // 18: tidemark.v1.ScrubArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
-	12, // 19: tidemark.v1.Cluster.GetClusterInfo:input_type -> tidemark.v1.GetClusterInfoRequest
-	14, // 20: tidemark.v1.Cluster.GetNodeState:input_type -> tidemark.v1.GetNodeStateRequest
-	22, // 21: tidemark.v1.Cluster.GetActivity:input_type -> tidemark.v1.GetActivityRequest
-	19, // 22: tidemark.v1.Cluster.CompareReplicas:input_type -> tidemark.v1.CompareReplicasRequest
-	5,  // 23: tidemark.v1.Cluster.ChangeMembers:input_type -> tidemark.v1.ChangeMembersRequest
-	3,  // 24: tidemark.v1.Cluster.Scrub:input_type -> tidemark.v1.ScrubRequest
-	25, // 25: tidemark.v1.Cluster.Drain:input_type -> tidemark.v1.DrainRequest
-	27, // 26: tidemark.v1.Cluster.ListConnections:input_type -> tidemark.v1.ListConnectionsRequest
-	31, // 27: tidemark.v1.Cluster.GetDiagnostics:input_type -> tidemark.v1.GetDiagnosticsRequest
-	35, // 28: tidemark.v1.Cluster.StartArchive:input_type -> tidemark.v1.StartArchiveRequest
-	37, // 29: tidemark.v1.Cluster.StopArchive:input_type -> tidemark.v1.StopArchiveRequest
-	39, // 30: tidemark.v1.Cluster.FlushArchive:input_type -> tidemark.v1.FlushArchiveRequest
-	41, // 31: tidemark.v1.Cluster.ScrubArchive:input_type -> tidemark.v1.ScrubArchiveRequest
-	13, // 32: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
-	15, // 33: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
-	23, // 34: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
-	20, // 35: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
-	6,  // 36: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
-	4,  // 37: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
-	26, // 38: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
-	28, // 39: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
-	32, // 40: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
-	36, // 41: tidemark.v1.Cluster.StartArchive:output_type -> tidemark.v1.StartArchiveResponse
-	38, // 42: tidemark.v1.Cluster.StopArchive:output_type -> tidemark.v1.StopArchiveResponse
-	40, // 43: tidemark.v1.Cluster.FlushArchive:output_type -> tidemark.v1.FlushArchiveResponse
-	42, // 44: tidemark.v1.Cluster.ScrubArchive:output_type -> tidemark.v1.ScrubArchiveResponse
-	32, // [32:45] is the sub-list for method output_type
-	19, // [19:32] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	19, // 9: tidemark.v1.MemberInfo.costly_conditions:type_name -> tidemark.v1.CostlyCondition
+	18, // 10: tidemark.v1.MemberInfo.operations:type_name -> tidemark.v1.Operation
+	17, // 11: tidemark.v1.MemberInfo.replication:type_name -> tidemark.v1.Replication
+	22, // 12: tidemark.v1.CompareReplicasResponse.replicas:type_name -> tidemark.v1.ReplicaDigest
+	25, // 13: tidemark.v1.GetActivityResponse.minutes:type_name -> tidemark.v1.ActivityMinute
+	30, // 14: tidemark.v1.ListConnectionsResponse.connections:type_name -> tidemark.v1.ClientConnection
+	31, // 15: tidemark.v1.ClientConnection.readers:type_name -> tidemark.v1.ConnectedReader
+	2,  // 16: tidemark.v1.ArchiveStatus.state:type_name -> tidemark.v1.ArchiveState
+	35, // 17: tidemark.v1.ArchiveStatus.windows:type_name -> tidemark.v1.ArchiveWindow
+	35, // 18: tidemark.v1.StartArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
+	35, // 19: tidemark.v1.ScrubArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
+	12, // 20: tidemark.v1.Cluster.GetClusterInfo:input_type -> tidemark.v1.GetClusterInfoRequest
+	14, // 21: tidemark.v1.Cluster.GetNodeState:input_type -> tidemark.v1.GetNodeStateRequest
+	23, // 22: tidemark.v1.Cluster.GetActivity:input_type -> tidemark.v1.GetActivityRequest
+	20, // 23: tidemark.v1.Cluster.CompareReplicas:input_type -> tidemark.v1.CompareReplicasRequest
+	5,  // 24: tidemark.v1.Cluster.ChangeMembers:input_type -> tidemark.v1.ChangeMembersRequest
+	3,  // 25: tidemark.v1.Cluster.Scrub:input_type -> tidemark.v1.ScrubRequest
+	26, // 26: tidemark.v1.Cluster.Drain:input_type -> tidemark.v1.DrainRequest
+	28, // 27: tidemark.v1.Cluster.ListConnections:input_type -> tidemark.v1.ListConnectionsRequest
+	32, // 28: tidemark.v1.Cluster.GetDiagnostics:input_type -> tidemark.v1.GetDiagnosticsRequest
+	36, // 29: tidemark.v1.Cluster.StartArchive:input_type -> tidemark.v1.StartArchiveRequest
+	38, // 30: tidemark.v1.Cluster.StopArchive:input_type -> tidemark.v1.StopArchiveRequest
+	40, // 31: tidemark.v1.Cluster.FlushArchive:input_type -> tidemark.v1.FlushArchiveRequest
+	42, // 32: tidemark.v1.Cluster.ScrubArchive:input_type -> tidemark.v1.ScrubArchiveRequest
+	13, // 33: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
+	15, // 34: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
+	24, // 35: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
+	21, // 36: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
+	6,  // 37: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
+	4,  // 38: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
+	27, // 39: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
+	29, // 40: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
+	33, // 41: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
+	37, // 42: tidemark.v1.Cluster.StartArchive:output_type -> tidemark.v1.StartArchiveResponse
+	39, // 43: tidemark.v1.Cluster.StopArchive:output_type -> tidemark.v1.StopArchiveResponse
+	41, // 44: tidemark.v1.Cluster.FlushArchive:output_type -> tidemark.v1.FlushArchiveResponse
+	43, // 45: tidemark.v1.Cluster.ScrubArchive:output_type -> tidemark.v1.ScrubArchiveResponse
+	33, // [33:46] is the sub-list for method output_type
+	20, // [20:33] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_cluster_proto_init() }
@@ -3481,13 +3635,14 @@ func file_tidemark_v1_cluster_proto_init() {
 	file_tidemark_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
 	file_tidemark_v1_cluster_proto_msgTypes[13].OneofWrappers = []any{}
 	file_tidemark_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
+	file_tidemark_v1_cluster_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_cluster_proto_rawDesc), len(file_tidemark_v1_cluster_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

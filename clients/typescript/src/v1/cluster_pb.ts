@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/cluster.proto.
  */
 export const file_tidemark_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIcCgxTY3J1YlJlcXVlc3QSDAoEZnVsbBgBIAEoCCIhCg1TY3J1YlJlc3BvbnNlEhAKCHNjcnViX2lkGAEgASgEIocCChRDaGFuZ2VNZW1iZXJzUmVxdWVzdBIlCgNhZGQYASABKAsyFi50aWRlbWFyay52MS5BZGRNZW1iZXJIABItCgdwcm9tb3RlGAIgASgLMhoudGlkZW1hcmsudjEuUHJvbW90ZU1lbWJlckgAEisKBnJlbW92ZRgDIAEoCzIZLnRpZGVtYXJrLnYxLlJlbW92ZU1lbWJlckgAEi0KB3JlcGxhY2UYBCABKAsyGi50aWRlbWFyay52MS5SZXBsYWNlTWVtYmVySAASMwoIdHJhbnNmZXIYBSABKAsyHy50aWRlbWFyay52MS5UcmFuc2ZlckxlYWRlcnNoaXBIAEIICgZjaGFuZ2UiKAoVQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlEg8KB25vZGVfaWQYASABKAQiXAoJQWRkTWVtYmVyEhQKDHBlZXJfYWRkcmVzcxgBIAEoCRIQCghzdG9yZV9pZBgCIAEoDBIVCg1zdGF5c19sZWFybmVyGAMgASgIEhAKCG1vdmVkX2lkGAQgASgEIiAKDVByb21vdGVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCIfCgxSZW1vdmVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCI2Cg1SZXBsYWNlTWVtYmVyEg8KB25vZGVfaWQYASABKAQSFAoMc3VjY2Vzc29yX2lkGAIgASgEIiUKElRyYW5zZmVyTGVhZGVyc2hpcBIPCgdub2RlX2lkGAEgASgEIhcKFUdldENsdXN0ZXJJbmZvUmVxdWVzdCLDAgoWR2V0Q2x1c3RlckluZm9SZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgMEhAKCGdyb3VwX2lkGAIgASgNEg8KB25vZGVfaWQYAyABKAQSEQoJbGVhZGVyX2lkGAQgASgEEgwKBHRlcm0YBSABKAQSKAoHbWVtYmVycxgGIAMoCzIXLnRpZGVtYXJrLnYxLk1lbWJlckluZm8SGwoTbWF4X2Nsb2NrX29mZnNldF9tcxgHIAEoBBIVCg1mZWF0dXJlX2xldmVsGAggASgNEhgKEGNsdXN0ZXJfaWRlbnRpdHkYCSABKAkSFAoMc2NydWJfd2FudGVkGAogASgEEhYKDnNjcnViX2ZpbmlzaGVkGAsgASgEEisKB2FyY2hpdmUYDCABKAsyGi50aWRlbWFyay52MS5BcmNoaXZlU3RhdHVzIi0KE0dldE5vZGVTdGF0ZVJlcXVlc3QSFgoOY2hlY2tfc2NoZWR1bGUYASABKAgisQEKFEdldE5vZGVTdGF0ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAQSJQoFc3RhdGUYAiABKA4yFi50aWRlbWFyay52MS5Ob2RlU3RhdGUSHgoRcXVvcnVtX2NvbnRhY3RfbXMYAyABKARIAIgBARIVCg13YWxsX2Nsb2NrX21zGAQgASgEEhQKDHVuZGVjaWRlZF9tcxgFIAEoBEIUChJfcXVvcnVtX2NvbnRhY3RfbXMiugoKCk1lbWJlckluZm8SDwoHbm9kZV9pZBgBIAEoBBIUCgxwZWVyX2FkZHJlc3MYAiABKAkSFgoOY2xpZW50X2FkZHJlc3MYAyABKAkSDQoFdm90ZXIYBCABKAgSEQoJcmVhY2hhYmxlGAUgASgIEg8KB3Byb2JsZW0YBiABKAkSHwoEcm9sZRgHIAEoDjIRLnRpZGVtYXJrLnYxLlJvbGUSDwoHdmVyc2lvbhgIIAEoCRIOCgZlbmdpbmUYCSABKAkSDAoEdGVybRgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIdChVkdXJhYmxlX2FwcGxpZWRfaW5kZXgYDiABKAQSFwoPZmlyc3RfbG9nX2luZGV4GA8gASgEEhEKCWxvZ19ieXRlcxgQIAEoBBIWCg5kYXRhYmFzZV9ieXRlcxgRIAEoBBIVCg1sYXN0X2V2ZW50X2lkGBIgASgEEhAKCGNsb2NrX21zGBMgASgEEhEKCXVwdGltZV9tcxgUIAEoBBITCgtsYWdfZW50cmllcxgVIAEoBBIUCgxmc3luY19wNTBfdXMYFiABKAQSFAoMZnN5bmNfcDk5X3VzGBcgASgEEhQKDG5hdHNfcHJvYmxlbRgYIAEoCRIVCg1iZWNvbWVzX3ZvdGVyGBkgASgIEhAKCHN0b3JlX2lkGBogASgMEhwKD2Nsb2NrX29mZnNldF9tcxgbIAEoEkgAiAEBEhwKD3N0YW1wX29mZnNldF9tcxgcIAEoEkgBiAEBEhUKDWZlYXR1cmVfbGV2ZWwYHSABKA0SFwoKZnJlZV9ieXRlcxgeIAEoBEgCiAEBEhYKDm1pbl9mcmVlX2J5dGVzGB8gASgEEjcKEWNvc3RseV9jb25kaXRpb25zGCAgAygLMhwudGlkZW1hcmsudjEuQ29zdGx5Q29uZGl0aW9uEhIKCmRpc2tfYnl0ZXMYISABKAQSJgoZY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgiIAEoBEgDiAEBEisKHnBlZXJfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgjIAEoBEgEiAEBEhQKDGRpc2tfcHJvYmxlbRgkIAEoCRIQCghzY3J1YmJlZBglIAEoBBIWCg5zY3J1Yl9hY3Rpdml0eRgmIAEoCRIQCghkcmFpbmluZxgnIAEoCBIfChdyZW1vdmFsX3dhaXRzX2Zvcl9jbG9jaxgoIAEoCBIaChJhcmNoaXZlX2NvbmZpZ3VyZWQYKSABKAgSFwoPYXJjaGl2ZV9wcm9ibGVtGCogASgJEhoKEmFyY2hpdmVfaGVsZF9ieXRlcxgrIAEoBBIlCh1ib3VuZGFyaWVzX3dpdGhfdW5rbm93bl9uYW1lcxgsIAMoCRIcCg9pbmRleGVkX3BlcmNlbnQYLSABKA1IBYgBARIqCgpvcGVyYXRpb25zGC4gAygLMhYudGlkZW1hcmsudjEuT3BlcmF0aW9uEhwKFHNuYXBzaG90X25lZWRzX2J5dGVzGC8gASgEQhIKEF9jbG9ja19vZmZzZXRfbXNCEgoQX3N0YW1wX29mZnNldF9tc0INCgtfZnJlZV9ieXRlc0IcChpfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tc0IhCh9fcGVlcl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQhIKEF9pbmRleGVkX3BlcmNlbnQiTAoJT3BlcmF0aW9uEgwKBHdoYXQYASABKAkSDwoHcGVyY2VudBgCIAEoDRIUCgdsZWZ0X21zGAMgASgESACIAQFCCgoIX2xlZnRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSIUChJHZXRBY3Rpdml0eVJlcXVlc3QiXQoTR2V0QWN0aXZpdHlSZXNwb25zZRIsCgdtaW51dGVzGAEgAygLMhsudGlkZW1hcmsudjEuQWN0aXZpdHlNaW51dGUSGAoQbWlzc2luZ19ub2RlX2lkcxgCIAMoBCJcCg5BY3Rpdml0eU1pbnV0ZRIQCghzdGFydF9tcxgBIAEoBBINCgVzYXZlcxgCIAEoBBIRCgljb25mbGljdHMYAyABKAQSFgoObGF0ZW5jeV9wOTlfdXMYBCABKAQiLQoMRHJhaW5SZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSDAoEdW5kbxgCIAEoCCIkCg1EcmFpblJlc3BvbnNlEhMKC3dhaXRpbmdfZm9yGAEgASgJIkkKFkxpc3RDb25uZWN0aW9uc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIPCgdmcm9tX2lkGAIgASgEEg0KBWNvdW50GAMgASgNIl4KF0xpc3RDb25uZWN0aW9uc1Jlc3BvbnNlEjIKC2Nvbm5lY3Rpb25zGAEgAygLMh0udGlkZW1hcmsudjEuQ2xpZW50Q29ubmVjdGlvbhIPCgduZXh0X2lkGAIgASgEIrIBChBDbGllbnRDb25uZWN0aW9uEgoKAmlkGAEgASgEEg8KB2FkZHJlc3MYAiABKAkSEQoJZW5jcnlwdGVkGAMgASgIEgwKBHVzZXIYBCABKAkSEgoKdXNlcl9hZ2VudBgFIAEoCRIOCgZhZ2VfbXMYBiABKAQSDQoFY2FsbHMYByABKAQSLQoHcmVhZGVycxgIIAMoCzIcLnRpZGVtYXJrLnYxLkNvbm5lY3RlZFJlYWRlciKTAQoPQ29ubmVjdGVkUmVhZGVyEhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSDQoFZ3JvdXAYAyABKAkSFwoPc3Vic2NyaXB0aW9uX2lkGAQgASgEEhIKCmxhZ19ldmVudHMYBSABKAQSDgoGbGFnX21zGAYgASgEEhQKDGxhZ19pc19leGFjdBgHIAEoCCIoChVHZXREaWFnbm9zdGljc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBCJeChZHZXREaWFnbm9zdGljc1Jlc3BvbnNlEhUKDWNvbmZpZ3VyYXRpb24YASABKAkSDwoHbWV0cmljcxgCIAEoCRILCgNsb2cYAyABKAkSDwoHdGhyZWFkcxgEIAEoCSKMAgoNQXJjaGl2ZVN0YXR1cxIoCgVzdGF0ZRgBIAEoDjIZLnRpZGVtYXJrLnYxLkFyY2hpdmVTdGF0ZRIQCgh0aW1lbGluZRgCIAEoBBIPCgdrZWVwX21zGAMgASgEEhUKDWJhc2VfZXZlcnlfbXMYBCABKAQSEQoJd3JpdGVyX2lkGAUgASgEEg4KBmxhZ19tcxgGIAEoBBIrCgd3aW5kb3dzGAcgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdxISCgpiYXNlX2F0X21zGAggASgEEhIKCm5lZWRzX2Jhc2UYCSABKAgSDAoEZ2FwcxgKIAEoBBIRCglzY3J1YmJpbmcYCyABKAgiQQoNQXJjaGl2ZVdpbmRvdxIQCgh0aW1lbGluZRgBIAEoBBIPCgdmcm9tX21zGAIgASgEEg0KBXRvX21zGAMgASgEIngKE1N0YXJ0QXJjaGl2ZVJlcXVlc3QSDwoHa2VlcF9tcxgBIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAIgASgEEhEKCXRha2Vfb3ZlchgDIAEoCBIPCgdjb25maXJtGAQgASgIEhUKDXVuZG9fZXJhc3VyZXMYBSABKAgi2AEKFFN0YXJ0QXJjaGl2ZVJlc3BvbnNlEg8KB3N0YXJ0ZWQYASABKAgSEAoIdGltZWxpbmUYAiABKAQSDwoHa2VlcF9tcxgDIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAQgASgEEhsKE2VuZGVkX3dyaXR0ZW5fYXRfbXMYBSABKAQSKAoEbG9zdBgGIAMoCzIaLnRpZGVtYXJrLnYxLkFyY2hpdmVXaW5kb3cSFQoNZW5kZWRfY2x1c3RlchgHIAEoCRIXCg91bmRvbmVfZXJhc3VyZXMYCCADKAkiFAoSU3RvcEFyY2hpdmVSZXF1ZXN0IhUKE1N0b3BBcmNoaXZlUmVzcG9uc2UiFQoTRmx1c2hBcmNoaXZlUmVxdWVzdCIwChRGbHVzaEFyY2hpdmVSZXNwb25zZRIYChByZXN0b3JhYmxlX3RvX21zGAEgASgEIiYKE1NjcnViQXJjaGl2ZVJlcXVlc3QSDwoHY29uZmlybRgBIAEoCCJSChRTY3J1YkFyY2hpdmVSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBBIoCgRsb3N0GAIgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdyqNAQoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJOT0RFX1NUQVRFX1NFUlZJTkcQARIYChROT0RFX1NUQVRFX05PX0xFQURFUhACEhkKFU5PREVfU1RBVEVfUkVDT1ZFUklORxADEhcKE05PREVfU1RBVEVfU1RPUFBJTkcQBCpmCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIPCgtST0xFX0xFQURFUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEhAKDFJPTEVfTEVBUk5FUhAEKoEBCgxBcmNoaXZlU3RhdGUSHQoZQVJDSElWRV9TVEFURV9VTlNQRUNJRklFRBAAEhkKFUFSQ0hJVkVfU1RBVEVfU1RBUlRFRBABEhkKFUFSQ0hJVkVfU1RBVEVfU1RPUFBFRBACEhwKGEFSQ0hJVkVfU1RBVEVfU1VQRVJTRURFRBADMssICgdDbHVzdGVyElkKDkdldENsdXN0ZXJJbmZvEiIudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXF1ZXN0GiMudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXNwb25zZRJTCgxHZXROb2RlU3RhdGUSIC50aWRlbWFyay52MS5HZXROb2RlU3RhdGVSZXF1ZXN0GiEudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVzcG9uc2USUAoLR2V0QWN0aXZpdHkSHy50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlcXVlc3QaIC50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlc3BvbnNlElwKD0NvbXBhcmVSZXBsaWNhcxIjLnRpZGVtYXJrLnYxLkNvbXBhcmVSZXBsaWNhc1JlcXVlc3QaJC50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXNwb25zZRJWCg1DaGFuZ2VNZW1iZXJzEiEudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1JlcXVlc3QaIi50aWRlbWFyay52MS5DaGFuZ2VNZW1iZXJzUmVzcG9uc2USPgoFU2NydWISGS50aWRlbWFyay52MS5TY3J1YlJlcXVlc3QaGi50aWRlbWFyay52MS5TY3J1YlJlc3BvbnNlEj4KBURyYWluEhkudGlkZW1hcmsudjEuRHJhaW5SZXF1ZXN0GhoudGlkZW1hcmsudjEuRHJhaW5SZXNwb25zZRJcCg9MaXN0Q29ubmVjdGlvbnMSIy50aWRlbWFyay52MS5MaXN0Q29ubmVjdGlvbnNSZXF1ZXN0GiQudGlkZW1hcmsudjEuTGlzdENvbm5lY3Rpb25zUmVzcG9uc2USWQoOR2V0RGlhZ25vc3RpY3MSIi50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1JlcXVlc3QaIy50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1Jlc3BvbnNlElMKDFN0YXJ0QXJjaGl2ZRIgLnRpZGVtYXJrLnYxLlN0YXJ0QXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5TdGFydEFyY2hpdmVSZXNwb25zZRJQCgtTdG9wQXJjaGl2ZRIfLnRpZGVtYXJrLnYxLlN0b3BBcmNoaXZlUmVxdWVzdBogLnRpZGVtYXJrLnYxLlN0b3BBcmNoaXZlUmVzcG9uc2USUwoMRmx1c2hBcmNoaXZlEiAudGlkZW1hcmsudjEuRmx1c2hBcmNoaXZlUmVxdWVzdBohLnRpZGVtYXJrLnYxLkZsdXNoQXJjaGl2ZVJlc3BvbnNlElMKDFNjcnViQXJjaGl2ZRIgLnRpZGVtYXJrLnYxLlNjcnViQXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5TY3J1YkFyY2hpdmVSZXNwb25zZWIGcHJvdG8z");
+  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIcCgxTY3J1YlJlcXVlc3QSDAoEZnVsbBgBIAEoCCIhCg1TY3J1YlJlc3BvbnNlEhAKCHNjcnViX2lkGAEgASgEIocCChRDaGFuZ2VNZW1iZXJzUmVxdWVzdBIlCgNhZGQYASABKAsyFi50aWRlbWFyay52MS5BZGRNZW1iZXJIABItCgdwcm9tb3RlGAIgASgLMhoudGlkZW1hcmsudjEuUHJvbW90ZU1lbWJlckgAEisKBnJlbW92ZRgDIAEoCzIZLnRpZGVtYXJrLnYxLlJlbW92ZU1lbWJlckgAEi0KB3JlcGxhY2UYBCABKAsyGi50aWRlbWFyay52MS5SZXBsYWNlTWVtYmVySAASMwoIdHJhbnNmZXIYBSABKAsyHy50aWRlbWFyay52MS5UcmFuc2ZlckxlYWRlcnNoaXBIAEIICgZjaGFuZ2UiKAoVQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlEg8KB25vZGVfaWQYASABKAQiXAoJQWRkTWVtYmVyEhQKDHBlZXJfYWRkcmVzcxgBIAEoCRIQCghzdG9yZV9pZBgCIAEoDBIVCg1zdGF5c19sZWFybmVyGAMgASgIEhAKCG1vdmVkX2lkGAQgASgEIiAKDVByb21vdGVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCIfCgxSZW1vdmVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCI2Cg1SZXBsYWNlTWVtYmVyEg8KB25vZGVfaWQYASABKAQSFAoMc3VjY2Vzc29yX2lkGAIgASgEIiUKElRyYW5zZmVyTGVhZGVyc2hpcBIPCgdub2RlX2lkGAEgASgEIhcKFUdldENsdXN0ZXJJbmZvUmVxdWVzdCLDAgoWR2V0Q2x1c3RlckluZm9SZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgMEhAKCGdyb3VwX2lkGAIgASgNEg8KB25vZGVfaWQYAyABKAQSEQoJbGVhZGVyX2lkGAQgASgEEgwKBHRlcm0YBSABKAQSKAoHbWVtYmVycxgGIAMoCzIXLnRpZGVtYXJrLnYxLk1lbWJlckluZm8SGwoTbWF4X2Nsb2NrX29mZnNldF9tcxgHIAEoBBIVCg1mZWF0dXJlX2xldmVsGAggASgNEhgKEGNsdXN0ZXJfaWRlbnRpdHkYCSABKAkSFAoMc2NydWJfd2FudGVkGAogASgEEhYKDnNjcnViX2ZpbmlzaGVkGAsgASgEEisKB2FyY2hpdmUYDCABKAsyGi50aWRlbWFyay52MS5BcmNoaXZlU3RhdHVzIi0KE0dldE5vZGVTdGF0ZVJlcXVlc3QSFgoOY2hlY2tfc2NoZWR1bGUYASABKAgisQEKFEdldE5vZGVTdGF0ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAQSJQoFc3RhdGUYAiABKA4yFi50aWRlbWFyay52MS5Ob2RlU3RhdGUSHgoRcXVvcnVtX2NvbnRhY3RfbXMYAyABKARIAIgBARIVCg13YWxsX2Nsb2NrX21zGAQgASgEEhQKDHVuZGVjaWRlZF9tcxgFIAEoBEIUChJfcXVvcnVtX2NvbnRhY3RfbXMizQsKCk1lbWJlckluZm8SDwoHbm9kZV9pZBgBIAEoBBIUCgxwZWVyX2FkZHJlc3MYAiABKAkSFgoOY2xpZW50X2FkZHJlc3MYAyABKAkSDQoFdm90ZXIYBCABKAgSEQoJcmVhY2hhYmxlGAUgASgIEg8KB3Byb2JsZW0YBiABKAkSHwoEcm9sZRgHIAEoDjIRLnRpZGVtYXJrLnYxLlJvbGUSDwoHdmVyc2lvbhgIIAEoCRIOCgZlbmdpbmUYCSABKAkSDAoEdGVybRgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIdChVkdXJhYmxlX2FwcGxpZWRfaW5kZXgYDiABKAQSFwoPZmlyc3RfbG9nX2luZGV4GA8gASgEEhEKCWxvZ19ieXRlcxgQIAEoBBIWCg5kYXRhYmFzZV9ieXRlcxgRIAEoBBIVCg1sYXN0X2V2ZW50X2lkGBIgASgEEhAKCGNsb2NrX21zGBMgASgEEhEKCXVwdGltZV9tcxgUIAEoBBITCgtsYWdfZW50cmllcxgVIAEoBBIUCgxmc3luY19wNTBfdXMYFiABKAQSFAoMZnN5bmNfcDk5X3VzGBcgASgEEhQKDG5hdHNfcHJvYmxlbRgYIAEoCRIVCg1iZWNvbWVzX3ZvdGVyGBkgASgIEhAKCHN0b3JlX2lkGBogASgMEhwKD2Nsb2NrX29mZnNldF9tcxgbIAEoEkgAiAEBEhwKD3N0YW1wX29mZnNldF9tcxgcIAEoEkgBiAEBEhUKDWZlYXR1cmVfbGV2ZWwYHSABKA0SFwoKZnJlZV9ieXRlcxgeIAEoBEgCiAEBEhYKDm1pbl9mcmVlX2J5dGVzGB8gASgEEjcKEWNvc3RseV9jb25kaXRpb25zGCAgAygLMhwudGlkZW1hcmsudjEuQ29zdGx5Q29uZGl0aW9uEhIKCmRpc2tfYnl0ZXMYISABKAQSJgoZY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgiIAEoBEgDiAEBEisKHnBlZXJfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgjIAEoBEgEiAEBEhQKDGRpc2tfcHJvYmxlbRgkIAEoCRIQCghzY3J1YmJlZBglIAEoBBIWCg5zY3J1Yl9hY3Rpdml0eRgmIAEoCRIQCghkcmFpbmluZxgnIAEoCBIfChdyZW1vdmFsX3dhaXRzX2Zvcl9jbG9jaxgoIAEoCBIaChJhcmNoaXZlX2NvbmZpZ3VyZWQYKSABKAgSFwoPYXJjaGl2ZV9wcm9ibGVtGCogASgJEhoKEmFyY2hpdmVfaGVsZF9ieXRlcxgrIAEoBBIlCh1ib3VuZGFyaWVzX3dpdGhfdW5rbm93bl9uYW1lcxgsIAMoCRIcCg9pbmRleGVkX3BlcmNlbnQYLSABKA1IBYgBARIqCgpvcGVyYXRpb25zGC4gAygLMhYudGlkZW1hcmsudjEuT3BlcmF0aW9uEhwKFHNuYXBzaG90X25lZWRzX2J5dGVzGC8gASgEEhsKDmNvbW1pdF93YWl0X21zGDAgASgESAaIAQESHQoQYWJzdGFpbmVkX21zX2FnbxgxIAEoBEgHiAEBEi0KC3JlcGxpY2F0aW9uGDIgASgLMhgudGlkZW1hcmsudjEuUmVwbGljYXRpb25CEgoQX2Nsb2NrX29mZnNldF9tc0ISChBfc3RhbXBfb2Zmc2V0X21zQg0KC19mcmVlX2J5dGVzQhwKGl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQiEKH19wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXNCEgoQX2luZGV4ZWRfcGVyY2VudEIRCg9fY29tbWl0X3dhaXRfbXNCEwoRX2Fic3RhaW5lZF9tc19hZ28izwEKC1JlcGxpY2F0aW9uEg8KB3dhaXRfbXMYASABKAQSFQoNYXBwbHlfd2FpdF9tcxgCIAEoBBIRCglzaWxlbnRfbXMYAyABKAQSHQoQYnl0ZXNfcGVyX3NlY29uZBgEIAEoBEgAiAEBEhQKDGlzX2Rpc2tfYnVzeRgFIAEoCBINCgVlcnJvchgGIAEoCRISCgppc19yZWZ1c2VkGAcgASgIEhgKEGhhc19sb3N0X2VudHJpZXMYCCABKAhCEwoRX2J5dGVzX3Blcl9zZWNvbmQiTAoJT3BlcmF0aW9uEgwKBHdoYXQYASABKAkSDwoHcGVyY2VudBgCIAEoDRIUCgdsZWZ0X21zGAMgASgESACIAQFCCgoIX2xlZnRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSIUChJHZXRBY3Rpdml0eVJlcXVlc3QiXQoTR2V0QWN0aXZpdHlSZXNwb25zZRIsCgdtaW51dGVzGAEgAygLMhsudGlkZW1hcmsudjEuQWN0aXZpdHlNaW51dGUSGAoQbWlzc2luZ19ub2RlX2lkcxgCIAMoBCJcCg5BY3Rpdml0eU1pbnV0ZRIQCghzdGFydF9tcxgBIAEoBBINCgVzYXZlcxgCIAEoBBIRCgljb25mbGljdHMYAyABKAQSFgoObGF0ZW5jeV9wOTlfdXMYBCABKAQiLQoMRHJhaW5SZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSDAoEdW5kbxgCIAEoCCIkCg1EcmFpblJlc3BvbnNlEhMKC3dhaXRpbmdfZm9yGAEgASgJIkkKFkxpc3RDb25uZWN0aW9uc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIPCgdmcm9tX2lkGAIgASgEEg0KBWNvdW50GAMgASgNIl4KF0xpc3RDb25uZWN0aW9uc1Jlc3BvbnNlEjIKC2Nvbm5lY3Rpb25zGAEgAygLMh0udGlkZW1hcmsudjEuQ2xpZW50Q29ubmVjdGlvbhIPCgduZXh0X2lkGAIgASgEIrIBChBDbGllbnRDb25uZWN0aW9uEgoKAmlkGAEgASgEEg8KB2FkZHJlc3MYAiABKAkSEQoJZW5jcnlwdGVkGAMgASgIEgwKBHVzZXIYBCABKAkSEgoKdXNlcl9hZ2VudBgFIAEoCRIOCgZhZ2VfbXMYBiABKAQSDQoFY2FsbHMYByABKAQSLQoHcmVhZGVycxgIIAMoCzIcLnRpZGVtYXJrLnYxLkNvbm5lY3RlZFJlYWRlciKTAQoPQ29ubmVjdGVkUmVhZGVyEhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSDQoFZ3JvdXAYAyABKAkSFwoPc3Vic2NyaXB0aW9uX2lkGAQgASgEEhIKCmxhZ19ldmVudHMYBSABKAQSDgoGbGFnX21zGAYgASgEEhQKDGxhZ19pc19leGFjdBgHIAEoCCIoChVHZXREaWFnbm9zdGljc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBCJeChZHZXREaWFnbm9zdGljc1Jlc3BvbnNlEhUKDWNvbmZpZ3VyYXRpb24YASABKAkSDwoHbWV0cmljcxgCIAEoCRILCgNsb2cYAyABKAkSDwoHdGhyZWFkcxgEIAEoCSKMAgoNQXJjaGl2ZVN0YXR1cxIoCgVzdGF0ZRgBIAEoDjIZLnRpZGVtYXJrLnYxLkFyY2hpdmVTdGF0ZRIQCgh0aW1lbGluZRgCIAEoBBIPCgdrZWVwX21zGAMgASgEEhUKDWJhc2VfZXZlcnlfbXMYBCABKAQSEQoJd3JpdGVyX2lkGAUgASgEEg4KBmxhZ19tcxgGIAEoBBIrCgd3aW5kb3dzGAcgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdxISCgpiYXNlX2F0X21zGAggASgEEhIKCm5lZWRzX2Jhc2UYCSABKAgSDAoEZ2FwcxgKIAEoBBIRCglzY3J1YmJpbmcYCyABKAgiQQoNQXJjaGl2ZVdpbmRvdxIQCgh0aW1lbGluZRgBIAEoBBIPCgdmcm9tX21zGAIgASgEEg0KBXRvX21zGAMgASgEIngKE1N0YXJ0QXJjaGl2ZVJlcXVlc3QSDwoHa2VlcF9tcxgBIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAIgASgEEhEKCXRha2Vfb3ZlchgDIAEoCBIPCgdjb25maXJtGAQgASgIEhUKDXVuZG9fZXJhc3VyZXMYBSABKAgi2AEKFFN0YXJ0QXJjaGl2ZVJlc3BvbnNlEg8KB3N0YXJ0ZWQYASABKAgSEAoIdGltZWxpbmUYAiABKAQSDwoHa2VlcF9tcxgDIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAQgASgEEhsKE2VuZGVkX3dyaXR0ZW5fYXRfbXMYBSABKAQSKAoEbG9zdBgGIAMoCzIaLnRpZGVtYXJrLnYxLkFyY2hpdmVXaW5kb3cSFQoNZW5kZWRfY2x1c3RlchgHIAEoCRIXCg91bmRvbmVfZXJhc3VyZXMYCCADKAkiFAoSU3RvcEFyY2hpdmVSZXF1ZXN0IhUKE1N0b3BBcmNoaXZlUmVzcG9uc2UiFQoTRmx1c2hBcmNoaXZlUmVxdWVzdCIwChRGbHVzaEFyY2hpdmVSZXNwb25zZRIYChByZXN0b3JhYmxlX3RvX21zGAEgASgEIiYKE1NjcnViQXJjaGl2ZVJlcXVlc3QSDwoHY29uZmlybRgBIAEoCCJSChRTY3J1YkFyY2hpdmVSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBBIoCgRsb3N0GAIgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdyqNAQoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJOT0RFX1NUQVRFX1NFUlZJTkcQARIYChROT0RFX1NUQVRFX05PX0xFQURFUhACEhkKFU5PREVfU1RBVEVfUkVDT1ZFUklORxADEhcKE05PREVfU1RBVEVfU1RPUFBJTkcQBCpmCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIPCgtST0xFX0xFQURFUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEhAKDFJPTEVfTEVBUk5FUhAEKoEBCgxBcmNoaXZlU3RhdGUSHQoZQVJDSElWRV9TVEFURV9VTlNQRUNJRklFRBAAEhkKFUFSQ0hJVkVfU1RBVEVfU1RBUlRFRBABEhkKFUFSQ0hJVkVfU1RBVEVfU1RPUFBFRBACEhwKGEFSQ0hJVkVfU1RBVEVfU1VQRVJTRURFRBADMssICgdDbHVzdGVyElkKDkdldENsdXN0ZXJJbmZvEiIudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXF1ZXN0GiMudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXNwb25zZRJTCgxHZXROb2RlU3RhdGUSIC50aWRlbWFyay52MS5HZXROb2RlU3RhdGVSZXF1ZXN0GiEudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVzcG9uc2USUAoLR2V0QWN0aXZpdHkSHy50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlcXVlc3QaIC50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlc3BvbnNlElwKD0NvbXBhcmVSZXBsaWNhcxIjLnRpZGVtYXJrLnYxLkNvbXBhcmVSZXBsaWNhc1JlcXVlc3QaJC50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXNwb25zZRJWCg1DaGFuZ2VNZW1iZXJzEiEudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1JlcXVlc3QaIi50aWRlbWFyay52MS5DaGFuZ2VNZW1iZXJzUmVzcG9uc2USPgoFU2NydWISGS50aWRlbWFyay52MS5TY3J1YlJlcXVlc3QaGi50aWRlbWFyay52MS5TY3J1YlJlc3BvbnNlEj4KBURyYWluEhkudGlkZW1hcmsudjEuRHJhaW5SZXF1ZXN0GhoudGlkZW1hcmsudjEuRHJhaW5SZXNwb25zZRJcCg9MaXN0Q29ubmVjdGlvbnMSIy50aWRlbWFyay52MS5MaXN0Q29ubmVjdGlvbnNSZXF1ZXN0GiQudGlkZW1hcmsudjEuTGlzdENvbm5lY3Rpb25zUmVzcG9uc2USWQoOR2V0RGlhZ25vc3RpY3MSIi50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1JlcXVlc3QaIy50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1Jlc3BvbnNlElMKDFN0YXJ0QXJjaGl2ZRIgLnRpZGVtYXJrLnYxLlN0YXJ0QXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5TdGFydEFyY2hpdmVSZXNwb25zZRJQCgtTdG9wQXJjaGl2ZRIfLnRpZGVtYXJrLnYxLlN0b3BBcmNoaXZlUmVxdWVzdBogLnRpZGVtYXJrLnYxLlN0b3BBcmNoaXZlUmVzcG9uc2USUwoMRmx1c2hBcmNoaXZlEiAudGlkZW1hcmsudjEuRmx1c2hBcmNoaXZlUmVxdWVzdBohLnRpZGVtYXJrLnYxLkZsdXNoQXJjaGl2ZVJlc3BvbnNlElMKDFNjcnViQXJjaGl2ZRIgLnRpZGVtYXJrLnYxLlNjcnViQXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5TY3J1YkFyY2hpdmVSZXNwb25zZWIGcHJvdG8z");
 
 /**
  * @generated from message tidemark.v1.ScrubRequest
@@ -552,8 +552,8 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
   storeId: Uint8Array;
 
   /**
-   * The member's wall clock minus the lower median of the voters' clocks. Absent if too few voters answered within 100
-   * ms.
+   * The member's wall clock minus the lower median of the voters' clocks, less what the round trips leave uncertain.
+   * Absent if too few voters answered.
    *
    * @generated from field: optional sint64 clock_offset_ms = 27;
    */
@@ -697,6 +697,27 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
    * @generated from field: uint64 snapshot_needs_bytes = 47;
    */
   snapshotNeedsBytes: bigint;
+
+  /**
+   * How long the cluster has been unable to commit, as far as this member knows. Absent if its release does not report it.
+   *
+   * @generated from field: optional uint64 commit_wait_ms = 48;
+   */
+  commitWaitMs?: bigint | undefined;
+
+  /**
+   * The time since it last gave up leadership because its entries reached no majority. Absent: not since it started.
+   *
+   * @generated from field: optional uint64 abstained_ms_ago = 49;
+   */
+  abstainedMsAgo?: bigint | undefined;
+
+  /**
+   * Its progress, as the leader sees it. Absent if no leader has answered, or its release does not report it.
+   *
+   * @generated from field: tidemark.v1.Replication replication = 50;
+   */
+  replication?: Replication | undefined;
 };
 
 /**
@@ -705,6 +726,74 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
  */
 export const MemberInfoSchema: GenMessage<MemberInfo> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_cluster, 13);
+
+/**
+ * @generated from message tidemark.v1.Replication
+ */
+export type Replication = Message<"tidemark.v1.Replication"> & {
+  /**
+   * How long the leader has had the oldest entry that the member lacks, at least. 0: it lacks none.
+   *
+   * @generated from field: uint64 wait_ms = 1;
+   */
+  waitMs: bigint;
+
+  /**
+   * The same for the oldest entry that it has not applied.
+   *
+   * @generated from field: uint64 apply_wait_ms = 2;
+   */
+  applyWaitMs: bigint;
+
+  /**
+   * The time since it answered a heartbeat.
+   *
+   * @generated from field: uint64 silent_ms = 3;
+   */
+  silentMs: bigint;
+
+  /**
+   * The rate at which it has received entries or a snapshot in the last five seconds. Absent if that is not known.
+   *
+   * @generated from field: optional uint64 bytes_per_second = 4;
+   */
+  bytesPerSecond?: bigint | undefined;
+
+  /**
+   * It has spent most of the last seconds writing its log.
+   *
+   * @generated from field: bool is_disk_busy = 5;
+   */
+  isDiskBusy: boolean;
+
+  /**
+   * The leader's latest error with it, if that is recent and no entry has been acknowledged since.
+   *
+   * @generated from field: string error = 6;
+   */
+  error: string;
+
+  /**
+   * That error is the member's answer, not a failure of the network.
+   *
+   * @generated from field: bool is_refused = 7;
+   */
+  isRefused: boolean;
+
+  /**
+   * It lacks an entry that it had acknowledged, and has to be replaced.
+   *
+   * @generated from field: bool has_lost_entries = 8;
+   */
+  hasLostEntries: boolean;
+};
+
+/**
+ * Describes the message tidemark.v1.Replication.
+ * Use `create(ReplicationSchema)` to create a new message.
+ */
+export const ReplicationSchema: GenMessage<Replication> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 14);
 
 /**
  * @generated from message tidemark.v1.Operation
@@ -737,7 +826,7 @@ export type Operation = Message<"tidemark.v1.Operation"> & {
  * Use `create(OperationSchema)` to create a new message.
  */
 export const OperationSchema: GenMessage<Operation> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 14);
+  messageDesc(file_tidemark_v1_cluster, 15);
 
 /**
  * Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
@@ -771,7 +860,7 @@ export type CostlyCondition = Message<"tidemark.v1.CostlyCondition"> & {
  * Use `create(CostlyConditionSchema)` to create a new message.
  */
 export const CostlyConditionSchema: GenMessage<CostlyCondition> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 15);
+  messageDesc(file_tidemark_v1_cluster, 16);
 
 /**
  * @generated from message tidemark.v1.CompareReplicasRequest
@@ -790,7 +879,7 @@ export type CompareReplicasRequest = Message<"tidemark.v1.CompareReplicasRequest
  * Use `create(CompareReplicasRequestSchema)` to create a new message.
  */
 export const CompareReplicasRequestSchema: GenMessage<CompareReplicasRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 16);
+  messageDesc(file_tidemark_v1_cluster, 17);
 
 /**
  * @generated from message tidemark.v1.CompareReplicasResponse
@@ -814,7 +903,7 @@ export type CompareReplicasResponse = Message<"tidemark.v1.CompareReplicasRespon
  * Use `create(CompareReplicasResponseSchema)` to create a new message.
  */
 export const CompareReplicasResponseSchema: GenMessage<CompareReplicasResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 17);
+  messageDesc(file_tidemark_v1_cluster, 18);
 
 /**
  * @generated from message tidemark.v1.ReplicaDigest
@@ -853,7 +942,7 @@ export type ReplicaDigest = Message<"tidemark.v1.ReplicaDigest"> & {
  * Use `create(ReplicaDigestSchema)` to create a new message.
  */
 export const ReplicaDigestSchema: GenMessage<ReplicaDigest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 18);
+  messageDesc(file_tidemark_v1_cluster, 19);
 
 /**
  * @generated from message tidemark.v1.GetActivityRequest
@@ -866,7 +955,7 @@ export type GetActivityRequest = Message<"tidemark.v1.GetActivityRequest"> & {
  * Use `create(GetActivityRequestSchema)` to create a new message.
  */
 export const GetActivityRequestSchema: GenMessage<GetActivityRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 19);
+  messageDesc(file_tidemark_v1_cluster, 20);
 
 /**
  * @generated from message tidemark.v1.GetActivityResponse
@@ -892,7 +981,7 @@ export type GetActivityResponse = Message<"tidemark.v1.GetActivityResponse"> & {
  * Use `create(GetActivityResponseSchema)` to create a new message.
  */
 export const GetActivityResponseSchema: GenMessage<GetActivityResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 20);
+  messageDesc(file_tidemark_v1_cluster, 21);
 
 /**
  * @generated from message tidemark.v1.ActivityMinute
@@ -932,7 +1021,7 @@ export type ActivityMinute = Message<"tidemark.v1.ActivityMinute"> & {
  * Use `create(ActivityMinuteSchema)` to create a new message.
  */
 export const ActivityMinuteSchema: GenMessage<ActivityMinute> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 21);
+  messageDesc(file_tidemark_v1_cluster, 22);
 
 /**
  * @generated from message tidemark.v1.DrainRequest
@@ -956,7 +1045,7 @@ export type DrainRequest = Message<"tidemark.v1.DrainRequest"> & {
  * Use `create(DrainRequestSchema)` to create a new message.
  */
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 22);
+  messageDesc(file_tidemark_v1_cluster, 23);
 
 /**
  * @generated from message tidemark.v1.DrainResponse
@@ -975,7 +1064,7 @@ export type DrainResponse = Message<"tidemark.v1.DrainResponse"> & {
  * Use `create(DrainResponseSchema)` to create a new message.
  */
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 23);
+  messageDesc(file_tidemark_v1_cluster, 24);
 
 /**
  * @generated from message tidemark.v1.ListConnectionsRequest
@@ -1008,7 +1097,7 @@ export type ListConnectionsRequest = Message<"tidemark.v1.ListConnectionsRequest
  * Use `create(ListConnectionsRequestSchema)` to create a new message.
  */
 export const ListConnectionsRequestSchema: GenMessage<ListConnectionsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 24);
+  messageDesc(file_tidemark_v1_cluster, 25);
 
 /**
  * @generated from message tidemark.v1.ListConnectionsResponse
@@ -1034,7 +1123,7 @@ export type ListConnectionsResponse = Message<"tidemark.v1.ListConnectionsRespon
  * Use `create(ListConnectionsResponseSchema)` to create a new message.
  */
 export const ListConnectionsResponseSchema: GenMessage<ListConnectionsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 25);
+  messageDesc(file_tidemark_v1_cluster, 26);
 
 /**
  * @generated from message tidemark.v1.ClientConnection
@@ -1098,7 +1187,7 @@ export type ClientConnection = Message<"tidemark.v1.ClientConnection"> & {
  * Use `create(ClientConnectionSchema)` to create a new message.
  */
 export const ClientConnectionSchema: GenMessage<ClientConnection> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 26);
+  messageDesc(file_tidemark_v1_cluster, 27);
 
 /**
  * A subscription or a consumer.
@@ -1153,7 +1242,7 @@ export type ConnectedReader = Message<"tidemark.v1.ConnectedReader"> & {
  * Use `create(ConnectedReaderSchema)` to create a new message.
  */
 export const ConnectedReaderSchema: GenMessage<ConnectedReader> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 27);
+  messageDesc(file_tidemark_v1_cluster, 28);
 
 /**
  * @generated from message tidemark.v1.GetDiagnosticsRequest
@@ -1172,7 +1261,7 @@ export type GetDiagnosticsRequest = Message<"tidemark.v1.GetDiagnosticsRequest">
  * Use `create(GetDiagnosticsRequestSchema)` to create a new message.
  */
 export const GetDiagnosticsRequestSchema: GenMessage<GetDiagnosticsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 28);
+  messageDesc(file_tidemark_v1_cluster, 29);
 
 /**
  * All fields are for people, and their formats may change.
@@ -1214,7 +1303,7 @@ export type GetDiagnosticsResponse = Message<"tidemark.v1.GetDiagnosticsResponse
  * Use `create(GetDiagnosticsResponseSchema)` to create a new message.
  */
 export const GetDiagnosticsResponseSchema: GenMessage<GetDiagnosticsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 29);
+  messageDesc(file_tidemark_v1_cluster, 30);
 
 /**
  * All times of the archive are milliseconds since 1970.
@@ -1297,7 +1386,7 @@ export type ArchiveStatus = Message<"tidemark.v1.ArchiveStatus"> & {
  * Use `create(ArchiveStatusSchema)` to create a new message.
  */
 export const ArchiveStatusSchema: GenMessage<ArchiveStatus> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 30);
+  messageDesc(file_tidemark_v1_cluster, 31);
 
 /**
  * Every point between these times can be restored.
@@ -1326,7 +1415,7 @@ export type ArchiveWindow = Message<"tidemark.v1.ArchiveWindow"> & {
  * Use `create(ArchiveWindowSchema)` to create a new message.
  */
 export const ArchiveWindowSchema: GenMessage<ArchiveWindow> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 31);
+  messageDesc(file_tidemark_v1_cluster, 32);
 
 /**
  * @generated from message tidemark.v1.StartArchiveRequest
@@ -1373,7 +1462,7 @@ export type StartArchiveRequest = Message<"tidemark.v1.StartArchiveRequest"> & {
  * Use `create(StartArchiveRequestSchema)` to create a new message.
  */
 export const StartArchiveRequestSchema: GenMessage<StartArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 32);
+  messageDesc(file_tidemark_v1_cluster, 33);
 
 /**
  * @generated from message tidemark.v1.StartArchiveResponse
@@ -1435,7 +1524,7 @@ export type StartArchiveResponse = Message<"tidemark.v1.StartArchiveResponse"> &
  * Use `create(StartArchiveResponseSchema)` to create a new message.
  */
 export const StartArchiveResponseSchema: GenMessage<StartArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 33);
+  messageDesc(file_tidemark_v1_cluster, 34);
 
 /**
  * @generated from message tidemark.v1.StopArchiveRequest
@@ -1448,7 +1537,7 @@ export type StopArchiveRequest = Message<"tidemark.v1.StopArchiveRequest"> & {
  * Use `create(StopArchiveRequestSchema)` to create a new message.
  */
 export const StopArchiveRequestSchema: GenMessage<StopArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 34);
+  messageDesc(file_tidemark_v1_cluster, 35);
 
 /**
  * @generated from message tidemark.v1.StopArchiveResponse
@@ -1461,7 +1550,7 @@ export type StopArchiveResponse = Message<"tidemark.v1.StopArchiveResponse"> & {
  * Use `create(StopArchiveResponseSchema)` to create a new message.
  */
 export const StopArchiveResponseSchema: GenMessage<StopArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 35);
+  messageDesc(file_tidemark_v1_cluster, 36);
 
 /**
  * @generated from message tidemark.v1.FlushArchiveRequest
@@ -1474,7 +1563,7 @@ export type FlushArchiveRequest = Message<"tidemark.v1.FlushArchiveRequest"> & {
  * Use `create(FlushArchiveRequestSchema)` to create a new message.
  */
 export const FlushArchiveRequestSchema: GenMessage<FlushArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 36);
+  messageDesc(file_tidemark_v1_cluster, 37);
 
 /**
  * @generated from message tidemark.v1.FlushArchiveResponse
@@ -1493,7 +1582,7 @@ export type FlushArchiveResponse = Message<"tidemark.v1.FlushArchiveResponse"> &
  * Use `create(FlushArchiveResponseSchema)` to create a new message.
  */
 export const FlushArchiveResponseSchema: GenMessage<FlushArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 37);
+  messageDesc(file_tidemark_v1_cluster, 38);
 
 /**
  * @generated from message tidemark.v1.ScrubArchiveRequest
@@ -1512,7 +1601,7 @@ export type ScrubArchiveRequest = Message<"tidemark.v1.ScrubArchiveRequest"> & {
  * Use `create(ScrubArchiveRequestSchema)` to create a new message.
  */
 export const ScrubArchiveRequestSchema: GenMessage<ScrubArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 38);
+  messageDesc(file_tidemark_v1_cluster, 39);
 
 /**
  * @generated from message tidemark.v1.ScrubArchiveResponse
@@ -1538,7 +1627,7 @@ export type ScrubArchiveResponse = Message<"tidemark.v1.ScrubArchiveResponse"> &
  * Use `create(ScrubArchiveResponseSchema)` to create a new message.
  */
 export const ScrubArchiveResponseSchema: GenMessage<ScrubArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 39);
+  messageDesc(file_tidemark_v1_cluster, 40);
 
 /**
  * @generated from enum tidemark.v1.NodeState

@@ -167,7 +167,7 @@ class GetNodeStateResponse(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., state: _Optional[_Union[NodeState, str]] = ..., quorum_contact_ms: _Optional[int] = ..., wall_clock_ms: _Optional[int] = ..., undecided_ms: _Optional[int] = ...) -> None: ...
 
 class MemberInfo(_message.Message):
-    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem", "scrubbed", "scrub_activity", "draining", "removal_waits_for_clock", "archive_configured", "archive_problem", "archive_held_bytes", "boundaries_with_unknown_names", "indexed_percent", "operations", "snapshot_needs_bytes")
+    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem", "scrubbed", "scrub_activity", "draining", "removal_waits_for_clock", "archive_configured", "archive_problem", "archive_held_bytes", "boundaries_with_unknown_names", "indexed_percent", "operations", "snapshot_needs_bytes", "commit_wait_ms", "abstained_ms_ago", "replication")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -215,6 +215,9 @@ class MemberInfo(_message.Message):
     INDEXED_PERCENT_FIELD_NUMBER: _ClassVar[int]
     OPERATIONS_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_NEEDS_BYTES_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    ABSTAINED_MS_AGO_FIELD_NUMBER: _ClassVar[int]
+    REPLICATION_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     peer_address: str
     client_address: str
@@ -262,7 +265,30 @@ class MemberInfo(_message.Message):
     indexed_percent: int
     operations: _containers.RepeatedCompositeFieldContainer[Operation]
     snapshot_needs_bytes: int
-    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: bool = ..., removal_waits_for_clock: bool = ..., archive_configured: bool = ..., archive_problem: _Optional[str] = ..., archive_held_bytes: _Optional[int] = ..., boundaries_with_unknown_names: _Optional[_Iterable[str]] = ..., indexed_percent: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., snapshot_needs_bytes: _Optional[int] = ...) -> None: ...
+    commit_wait_ms: int
+    abstained_ms_ago: int
+    replication: Replication
+    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: bool = ..., removal_waits_for_clock: bool = ..., archive_configured: bool = ..., archive_problem: _Optional[str] = ..., archive_held_bytes: _Optional[int] = ..., boundaries_with_unknown_names: _Optional[_Iterable[str]] = ..., indexed_percent: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., snapshot_needs_bytes: _Optional[int] = ..., commit_wait_ms: _Optional[int] = ..., abstained_ms_ago: _Optional[int] = ..., replication: _Optional[_Union[Replication, _Mapping]] = ...) -> None: ...
+
+class Replication(_message.Message):
+    __slots__ = ("wait_ms", "apply_wait_ms", "silent_ms", "bytes_per_second", "is_disk_busy", "error", "is_refused", "has_lost_entries")
+    WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    APPLY_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    SILENT_MS_FIELD_NUMBER: _ClassVar[int]
+    BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    IS_DISK_BUSY_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    IS_REFUSED_FIELD_NUMBER: _ClassVar[int]
+    HAS_LOST_ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    wait_ms: int
+    apply_wait_ms: int
+    silent_ms: int
+    bytes_per_second: int
+    is_disk_busy: bool
+    error: str
+    is_refused: bool
+    has_lost_entries: bool
+    def __init__(self, wait_ms: _Optional[int] = ..., apply_wait_ms: _Optional[int] = ..., silent_ms: _Optional[int] = ..., bytes_per_second: _Optional[int] = ..., is_disk_busy: bool = ..., error: _Optional[str] = ..., is_refused: bool = ..., has_lost_entries: bool = ...) -> None: ...
 
 class Operation(_message.Message):
     __slots__ = ("what", "percent", "left_ms")
