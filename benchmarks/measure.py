@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures a table and prints it as Markdown. `all` measures those of docs/benchmarks.md, and writes them there.
 
-All servers listen on loopback and keep their data in a temporary directory. Progress goes to standard error.
+All servers listen on loopback, or in network namespaces of their own, and keep their data in a temporary directory.
+Progress goes to standard error.
 """
 
 import argparse
@@ -22,7 +23,7 @@ from tables.figures import Settings, progress
 
 ALL = ["peers", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
 OTHERS = ["builds", "counts", "schemas", "profile", "console", "clients", "rush", "projections", "models", "retention", "archive", "soak"]
-OTHERS += ["restarts", "zones", "neighbours", "upkeep"]
+OTHERS += ["restarts", "zones", "links", "neighbours", "upkeep"]
 SLOW_SYNCS = ["peers", "--slow-syncs", "--only", "conditions", "decisions"]
 RELEASE = TARGET / "dist/tidemark"
 SECONDS_MIN = 3

@@ -6,6 +6,7 @@
 #   snappy    a static Snappy, which the prebuilt RocksDB needs
 #   addresses `ip`, for tests that have a network namespace of their own
 #   network   tools that give each node its own host and cut it off
+#   links     `ip` and etcd, for the benchmark of bad links
 #   disks     tools that give each node its own disk without root
 #   http      curl, jq, OpenSSL and Python, which the examples for HTTP and the tests of TLS use
 #   clients   Python with venv, and git, for the clients in other languages
@@ -75,7 +76,7 @@ if [ "${1:-base}" = snappy ]; then
 fi
 # Debian installs them outside the PATH of users.
 PATH=$PATH:${SYSTEM_ROOT:-}/usr/sbin
-if [ "${1:-base}" = network ] || [ "${1:-base}" = addresses ]; then
+if [ "${1:-base}" = network ] || [ "${1:-base}" = addresses ] || [ "${1:-base}" = links ]; then
     command -v ip >/dev/null || missing+=(iproute2)
 fi
 if [ "${1:-base}" = network ]; then
@@ -123,8 +124,10 @@ fi
 if [ "${1:-base}" = kubernetes ]; then
     command -v kubectl >/dev/null || missing+=(kubernetes-client)
 fi
-if [ "${1:-base}" = peers ]; then
+if [ "${1:-base}" = peers ] || [ "${1:-base}" = links ]; then
     command -v etcd >/dev/null || missing+=(etcd-server)
+fi
+if [ "${1:-base}" = peers ]; then
     [ -e /usr/include/google/protobuf/descriptor.proto ] || missing+=(libprotobuf-dev)
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 fi

@@ -92,9 +92,9 @@ def wait_until(what: str, holds: Callable[[], bool], patience: int = PATIENCE_SE
         time.sleep(pause)
 
 
-def request(address: str, path: str, message: object = None) -> tuple[int, str]:
+def request(address: str, path: str, message: object = None, timeout: float = PATIENCE_SECONDS) -> tuple[int, str]:
     """Gets `path`, or posts `message` as JSON. The status is 0 if there is no response."""
-    with closing(HTTPConnection(address, timeout=PATIENCE_SECONDS)) as connection:
+    with closing(HTTPConnection(address, timeout=timeout)) as connection:
         try:
             if message is None:
                 connection.request("GET", path)
