@@ -55,7 +55,7 @@ const CLOCK_MS_MAX: i64 = 600_000;
 /// How long the clients of a round work.
 const ROUND: Duration = Duration::from_secs(20);
 
-/// With long faults a round lasts this much longer, and they begin only within this time.
+/// With long faults a round lasts this much longer, and they begin only within this time, or as its first fault.
 const LONG_FAULTS_BEGIN_WITHIN: Duration = Duration::from_secs(10);
 
 /// Injects the faults that a seed chooses.
@@ -137,7 +137,7 @@ impl FaultInjector {
                 let nemesis = *self.nemeses.choose(&mut self.random).expect("the command line asks for one");
                 match nemesis.long_fault() {
                     None => self.strike(nemesis, cluster, processes).await?,
-                    Some(long_fault) if Instant::now() + ROUND < until => {
+                    Some(long_fault) if self.faults.is_empty() || Instant::now() + ROUND < until => {
                         self.make_whole(cluster, processes, load, watch).await?;
                         let fault =
                             self.trial(cluster, processes, load, watch).run(nemesis, long_fault).await?;

@@ -9,8 +9,8 @@ use crate::invariants::liveness::{Effect, Link, Part, Trouble};
 /// 10 Mbit/s.
 const SLOW: Link = Link { bytes_per_second: Some(1_250_000), round_trip: Duration::ZERO, loss_percent: 0 };
 
-/// TCP carries about 0.5 MB/s over it.
-const LOSSY: Link = Link { bytes_per_second: None, round_trip: Duration::from_millis(30), loss_percent: 1 };
+/// TCP carries about 0.4 MB/s over it.
+const LOSSY: Link = Link { bytes_per_second: None, round_trip: Duration::from_millis(30), loss_percent: 2 };
 
 /// A kind of fault.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -58,7 +58,7 @@ pub(super) enum Nemesis {
     Membership,
     /// The cargo crosses a link of 10 Mbit/s.
     SlowLink,
-    /// The cargo crosses a link with a round trip of 30 ms that loses 1 % of its packets.
+    /// The cargo crosses a link with a round trip of 30 ms that loses 2 % of its packets.
     LossyLink,
     /// The cargo crosses while the round trip between all members takes 150 ms.
     DistantMembers,

@@ -27,8 +27,9 @@ const PROXIED: Link =
 const DISTANT: Link =
     Link { bytes_per_second: None, round_trip: Duration::from_millis(150), loss_percent: 0 };
 
-/// A follower misses at least this much, which is several messages of the default `limits.peer_append_bytes`.
-const MISSED_BYTES: u64 = 6_000_000;
+/// A follower misses at least this much: several messages of the default `limits.peer_append_bytes`, and more than a
+/// proxy passes on within the timeout of a keep-alive.
+const MISSED_BYTES: u64 = 10_000_000;
 
 /// One of the appends that it misses.
 const MISSED_APPEND_BYTES: u64 = 250_000;
