@@ -19,9 +19,11 @@ leases: ## Cuts off and pauses lease holders and skews clocks, in simulated time
 	for trouble in cut-off clock leader-clock pause; do $(target_dir)/debug/chaos leases --rounds $(N) --trouble $$trouble || exit 1; done
 
 nemeses: TIME ?= 30
-nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone reject-all reject-one clock membership disk-full all-disks-full disk-stall disk-slow all-disks-slow power kill,pause,halves,clock,membership
+nemeses: NEMESES ?= none kill kill-all pause storm halves one-way bridge flapping leader-alone reject-all reject-one clock membership disk-full all-disks-full disk-stall disk-slow all-disks-slow power \
+  slow-link lossy-link distant-members member-proxy client-proxy black-hole-leader black-hole-follower black-hole-quorum \
+  no-majority reverted-disk other-settings full-load kill,pause,halves,clock,membership
 nemeses: REPORTS ?= target/nemeses
-nemeses: ## Runs all workloads against one kind of fault at a time; needs root (TIME=30 ARGS=--secure)
+nemeses: ## Runs all workloads against one kind of fault at a time; needs root (TIME=30 ARGS="--secure --cargo snapshot")
 worst-nemeses: TIME ?= 180
 worst-nemeses: NEMESES ?= kill,clock kill,pause kill,halves kill,membership pause,clock pause,one-way storm,clock halves,membership flapping,clock leader-alone,pause disk-full,kill power,clock
 worst-nemeses: REPORTS ?= target/worst-nemeses

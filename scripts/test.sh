@@ -17,7 +17,7 @@ everything+=(--config profile.dev.package.validit.debug-assertions=false)
 first_tests=(--locked --workspace --test suite --test integration)
 # Most tests of nodes wait half of their time.
 threads=$((2 * $(nproc)))
-baselines=(8900afc 2d6b887 588dd32)
+baselines=(8900afc 2d6b887 588dd32 9813c1de)
 # Flags from outside would replace those of .cargo/config.toml and compile everything anew.
 unset RUSTFLAGS RUSTDOCFLAGS
 export CARGO_TERM_PROGRESS_WHEN=never PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} PATH=$PATH:/usr/sbin
@@ -224,6 +224,15 @@ porcupine_fault() { # fault nemesis
     finds_problems run --workload decisions,ledger,registration --nemesis "$2" --time 1 --engine sqlite --time-limits report \
         --fault "$1" --report "$built/$1" >/dev/null && ends_with_1 scripts/check/porcupine.sh "$built/$1"
 }
+# Long pauses and outages prove nothing about the other workloads, so these run only one.
+breaks_rule() { # rule fault nemesis arguments
+    local printed=$built/$2.out
+    finds_problems run --workload decisions --nemesis "$3" --time 1 --engine sqlite --fault "$2" "${@:4}" >"$printed" &&
+        grep "^PROBLEM: round 1: $1: " "$printed" || { cat "$printed"; return 1; }
+}
+# The strict limit ends the standstill sooner. It cannot fail this step, which expects a failure.
+progress_fault() { breaks_rule progress deadline-ends-moving-transfer slow-link --cargo append; }
+truth_fault() { breaks_rule truth status-ignores-waiting black-hole-quorum --time-limits report; }
 races() { "$built/chaos" racers --rounds 10 --kills 2 --engine "$1"; }
 relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --nats "$2"; }
 subscribers() { "$built/chaos" subscriptions --part failover --kills 2 --engine "$1"; }
@@ -249,6 +258,13 @@ tier_test-faults() {
         step "workloads on RocksDB, network partitioned" workloads rocksdb halves
     else
         skip "network partitions need root"
+    fi
+    if [ "$(id -u)" = 0 ] && [ -w /dev/net/tun ]; then
+        step "workloads on RocksDB, an append at the limit over a slow link" workloads rocksdb slow-link --cargo append
+        step "seeded faults: a transfer that never ends and a status that hides an outage are caught" \
+            side_by_side progress_fault -- truth_fault
+    else
+        skip "slow links and black holes need root and /dev/net/tun"
     fi
     if command -v go >/dev/null && [ "$(id -u)" = 0 ]; then
         step "Porcupine accepts those histories" linearizable
@@ -356,13 +372,18 @@ simulations() { "$built/chaos" sim --seeds "$((14 * $1))..$((14 * $1 + 14))" --n
 histories() { "$built/chaos" histories --seeds "$((50 * $1))..$((50 * $1 + 50))"; }
 sites() { "$built/chaos" histories --two-sites --seeds "$((20 * $1))..$((20 * $1 + 20))"; }
 nemeses() {
-    local engines=(sqlite rocksdb) report=$target/nightly/nemeses turn=$(($1 / 2 % 8))
-    local faults=(kill kill-all "kill,pause" "clock,membership" halves leader-alone disk-stall power)
-    if ((turn >= 4)) && ! $is_privileged; then
-        echo "seed $1 has the fault ${faults[turn]}, which needs root and /dev/fuse" >&2
+    local engines=(sqlite rocksdb) report=$target/nightly/nemeses
+    local unprivileged=(none kill kill-all "kill,pause" storm "clock,membership" client-proxy no-majority reverted-disk other-settings full-load)
+    # The seed also chooses one of two engines and one of three cargos, so the number of faults is no multiple of either.
+    local faults=("${unprivileged[@]}" halves slow-link disk-full one-way lossy-link all-disks-full bridge distant-members disk-stall
+        flapping member-proxy disk-slow leader-alone black-hole-leader all-disks-slow reject-all black-hole-follower power
+        reject-one black-hole-quorum)
+    local turn=$(($1 % ${#faults[@]}))
+    if ((turn >= ${#unprivileged[@]})) && ! $is_privileged; then
+        echo "seed $1 has the fault ${faults[turn]}, which needs root, /dev/fuse and /dev/net/tun" >&2
         # A replay must not pass with another fault.
         ((MINUTES > 0)) || return 1
-        turn=$((turn - 4))
+        turn=$((turn % ${#unprivileged[@]}))
     fi
     rm -rf "$report"
     "$built/chaos" run --seed "$1" --nemesis "${faults[turn]}" --engine "${engines[$1 % 2]}" --archive --time 1 --time-limits report \
@@ -387,11 +408,11 @@ tier_nightly() {
     build
     if wants nemeses; then
         command -v go >/dev/null || skip "Porcupine needs Go"
-        if [ "$(id -u)" = 0 ] && [ -w /dev/fuse ]; then
+        if [ "$(id -u)" = 0 ] && [ -w /dev/fuse ] && [ -w /dev/net/tun ]; then
             scripts/system-packages.sh network
             is_privileged=true
         else
-            skip "network partitions and faults of disks need root and /dev/fuse"
+            skip "faults of the network and of disks need root, /dev/fuse and /dev/net/tun"
         fi
     fi
     ! wants packages || build_for_packages
@@ -416,7 +437,7 @@ installation() {
 }
 
 securing() { scripts/check/check-securing.py "$(scripts/setup/program-of.sh "${baselines[0]}")" "$target/debug/tidemark"; }
-# The binary of the packages, because the installed one lacks RocksDB.
+# The binary of the packages, because the installed one lacks RocksDB. The other one is the last before compressed tables.
 upkeep() {
     local program=$target/release/tidemark
     [ "${PGO:-}" = no ] || program+=-pgo
