@@ -224,15 +224,14 @@ porcupine_fault() { # fault nemesis
     finds_problems run --workload decisions,ledger,registration --nemesis "$2" --time 1 --engine sqlite --time-limits report \
         --fault "$1" --report "$built/$1" >/dev/null && ends_with_1 scripts/check/porcupine.sh "$built/$1"
 }
-# Long pauses and outages prove nothing about the other workloads, so these run only one.
-breaks_rule() { # rule fault nemesis arguments
+# With the strict time limits, which find a fault sooner. A busy machine cannot fail a step that expects a failure.
+breaks_rule() { # pattern fault nemesis arguments
     local printed=$built/$2.out
     finds_problems run --workload decisions --nemesis "$3" --time 1 --engine sqlite --fault "$2" "${@:4}" >"$printed" &&
-        grep "^PROBLEM: round 1: $1: " "$printed" || { cat "$printed"; return 1; }
+        grep "^PROBLEM: round 1: $1" "$printed" || { cat "$printed"; return 1; }
 }
-# The strict limit ends the standstill sooner. It cannot fail this step, which expects a failure.
-progress_fault() { breaks_rule progress deadline-ends-moving-transfer slow-link --cargo append; }
-truth_fault() { breaks_rule truth status-ignores-waiting black-hole-quorum --time-limits report; }
+progress_fault() { breaks_rule "progress: .*no append was acknowledged" deadline-ends-moving-transfer slow-link --cargo append; }
+truth_fault() { breaks_rule "truth: .*nothing had been committed" status-ignores-waiting black-hole-quorum; }
 races() { "$built/chaos" racers --rounds 10 --kills 2 --engine "$1"; }
 relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --nats "$2"; }
 subscribers() { "$built/chaos" subscriptions --part failover --kills 2 --engine "$1"; }

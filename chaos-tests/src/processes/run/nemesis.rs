@@ -72,7 +72,7 @@ pub(super) enum Nemesis {
     BlackHoleFollower,
     /// The same for a follower that the majority needs, because others are down.
     BlackHoleQuorum,
-    /// A majority is down for 20 s.
+    /// A majority is down for 24 s.
     NoMajority,
     /// A follower starts again with an earlier copy of its data directory.
     RevertedDisk,

@@ -31,6 +31,9 @@ const DISTANT: Link =
 /// proxy passes on within the timeout of a keep-alive.
 const MISSED_BYTES: u64 = 10_000_000;
 
+/// On a lossy link, where more would outlast the clients of the round.
+const MISSED_BYTES_WITH_LOSS: u64 = 5_000_000;
+
 /// One of the appends that it misses.
 const MISSED_APPEND_BYTES: u64 = 250_000;
 
@@ -54,7 +57,8 @@ impl Shipment {
 impl Trial<'_> {
     /// The cargo crosses a bad link of one node.
     pub(super) async fn bad_link(&mut self, link: Link, ballast: &Ballast) -> Result<Done, Error> {
-        let shipment = self.prepare(ballast).await?;
+        let missed_bytes = if link.loss_percent > 0 { MISSED_BYTES_WITH_LOSS } else { MISSED_BYTES };
+        let shipment = self.prepare(missed_bytes, ballast).await?;
         let id = shipment.node();
         self.hosts().set_link(id, link)?;
         let done = self.ship(shipment, link, &format!("the link of node {id}"), ballast).await?;
@@ -64,7 +68,8 @@ impl Trial<'_> {
 
     /// The cargo crosses while all members are far from each other.
     pub(super) async fn distant_members(&mut self, ballast: &Ballast) -> Result<Done, Error> {
-        let shipment = self.prepare(ballast).await?;
+        let missed_bytes = if link.loss_percent > 0 { MISSED_BYTES_WITH_LOSS } else { MISSED_BYTES };
+        let shipment = self.prepare(missed_bytes, ballast).await?;
         let ids = self.cluster.ids();
         ids.iter().try_for_each(|id| self.hosts().set_link(*id, DISTANT))?;
         let done = self.ship(shipment, DISTANT, "long links", ballast).await?;
@@ -74,7 +79,7 @@ impl Trial<'_> {
 
     /// The members reach the receivers of the cargo only through a proxy.
     pub(super) async fn member_proxy(&mut self, ballast: &Ballast) -> Result<Done, Error> {
-        let shipment = self.prepare(ballast).await?;
+        let shipment = self.prepare(MISSED_BYTES, ballast).await?;
         let receivers = match shipment {
             Shipment::Append { leader } => self.others_than(leader),
             Shipment::Backlog { follower, .. } => vec![follower],
@@ -112,7 +117,7 @@ impl Trial<'_> {
     }
 
     /// Does what has to happen on sound links before the cargo crosses.
-    async fn prepare(&mut self, ballast: &Ballast) -> Result<Shipment, Error> {
+    async fn prepare(&mut self, missed_bytes: u64, ballast: &Ballast) -> Result<Shipment, Error> {
         if self.plan.cargo == Cargo::Append {
             return Ok(Shipment::Append { leader: self.leader().await? });
         }
@@ -121,7 +126,7 @@ impl Trial<'_> {
         self.cluster.kill(follower).await?;
         let last_index = self.members().await.iter().map(|member| member.last_log_index).max().unwrap_or(0);
         let mut missed = 0;
-        while missed < MISSED_BYTES {
+        while missed < missed_bytes {
             missed += self.append_more(ballast).await?;
         }
         while self.plan.cargo == Cargo::Snapshot && !self.is_cut_after(last_index).await {

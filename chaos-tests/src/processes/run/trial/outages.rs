@@ -13,7 +13,7 @@ use super::{
 use crate::{invariants::liveness::truth::NOTICE, processes::Error};
 
 /// Long enough for the rule of truth: its notice, and then several polls, each of which waits for silent members.
-const LASTS: Duration = NOTICE.saturating_mul(2);
+const LASTS: Duration = NOTICE.saturating_add(Duration::from_secs(14));
 
 /// A leader must first tell a black hole from a slow link. With this, the strict limit for a pause is 20 s.
 const LEADER_HESITATES: Duration = Duration::from_secs(5);
