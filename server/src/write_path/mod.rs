@@ -43,6 +43,10 @@ use self::{
 use crate::scan_budget::ScanBudget;
 use crate::telemetry::RequestTelemetry;
 
+/// From this size on, a repeat is recognised before it is replicated. Over a slow link, a client's repeats would otherwise arrive faster
+/// than the members receive them.
+const LARGE_APPEND_BYTES: usize = 256 * 1024;
+
 /// A cheap, cloneable handle: the way into the sequencer for saves with and without a context.
 #[derive(Clone)]
 pub struct WritePath {
@@ -151,6 +155,14 @@ impl WritePath {
         {
             return Box::pin(self.refuse(work, over, deadline)).await;
         }
+        if let WriteRequest::Append(request) = &work
+            && request.context.is_none()
+            && request.idempotency.is_some()
+            && size(&work) >= LARGE_APPEND_BYTES
+            && let Some(answer) = Box::pin(self.answer_repeat(request, deadline)).await?
+        {
+            return Ok(answer);
+        }
         let _admission = if disk_space::needs_room(&work) {
             match self.inner.raft.space().admit(size(&work) as u64, deadline).await {
                 Ok(admission) => Some(admission),
@@ -182,18 +194,42 @@ impl WritePath {
         }
         if let WriteRequest::Append(request) = work
             && request.idempotency.is_some()
+            && let Some(answer) = self.look_up_key(&request, deadline).await?
         {
-            let key_alone = AppendRequest { context: None, ..AppendRequest::clone(&request) };
-            match self.check_history(key_alone, deadline).await? {
-                Some(HistoryCheck::Recorded(outcome)) => return Ok(WriteAnswer::Append(outcome)),
-                // The key was not looked up. The node asks again with the current schemas.
-                Some(HistoryCheck::Rejected(outdated @ AppendRejection::BoundaryRecreated { .. })) => {
-                    return Ok(WriteAnswer::Append(AppendOutcome::Rejected(outdated)));
-                }
-                _ => {}
-            }
+            return Ok(answer);
         }
         Err(why)
+    }
+
+    /// Waits for the earlier attempts with the key of `request`, and returns their answer if one was written. Apply would give the
+    /// same, but only after the append had crossed the links to the members again.
+    async fn answer_repeat(
+        &self,
+        request: &AppendRequest,
+        deadline: Instant,
+    ) -> Result<Option<WriteAnswer>, SubmitError> {
+        let _turn = self.inner.sequencer.turn_of(request, deadline).await?;
+        if self.leading().borrow().is_none() {
+            return Err(SubmitError::NotLeader);
+        }
+        self.look_up_key(request, deadline).await
+    }
+
+    /// The answer that the idempotency key of `request` decides by itself, if any.
+    async fn look_up_key(
+        &self,
+        request: &AppendRequest,
+        deadline: Instant,
+    ) -> Result<Option<WriteAnswer>, SubmitError> {
+        let key_alone = AppendRequest { context: None, ..request.clone() };
+        Ok(match self.check_history(key_alone, deadline).await? {
+            Some(HistoryCheck::Recorded(outcome)) => Some(WriteAnswer::Append(outcome)),
+            // The key was not looked up. The node asks again with the current schemas.
+            Some(HistoryCheck::Rejected(outdated @ AppendRejection::BoundaryRecreated { .. })) => {
+                Some(WriteAnswer::Append(AppendOutcome::Rejected(outdated)))
+            }
+            _ => None,
+        })
     }
 
     /// Checks the context of `request` against the history by itself, for it takes long. `None`: the database cannot be read.

@@ -6,7 +6,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use tidemark_raft::Progress;
+use tidemark_proto::{text::health::replication, v1::Replication};
+use tidemark_raft::{Handle, Progress};
 use tidemark_state_machine::{
     CheckedHistory, Command,
     command::{AppendRequest, FireOrDrop, ProposedBatch, feature_level},
@@ -240,9 +241,8 @@ impl SequencerTask {
                 self.in_flight.push(Box::pin(async move {
                     let result = tokio::select! {
                         biased;
-                        result = tokio::time::timeout(limit, proposal) => {
-                            result.unwrap_or(Err(ProposeError::Unknown))
-                        }
+                        result = proposal => result,
+                        () = standstill(&raft, limit) => Err(ProposeError::Unknown),
                         () = alone => Err(ProposeError::Unknown),
                     };
                     let commit = batch.and_then(|batch| raft.commit_of(&batch));
@@ -268,4 +268,14 @@ pub(super) fn has_long_tail(checked: &CheckedHistory, progress: &Progress) -> bo
 
 fn precedes_flood(checked: &CheckedHistory, progress: &Progress) -> bool {
     checked.clock_ms < progress.flooded_at_ms
+}
+
+/// Waits for `limit`, and beyond it for as long as a slow member is still receiving entries.
+async fn standstill(raft: &Handle, limit: Duration) {
+    tokio::time::sleep(limit).await;
+    let is_receiving =
+        |progress: &Replication| replication::is_stalled(progress) && replication::is_moving(progress);
+    while raft.replication().iter().any(|(_, progress)| is_receiving(progress)) {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
