@@ -282,11 +282,13 @@ mod planted {
         DeadlineEndsMovingTransfer,
         /// Status, probes and metrics do not know how long entries have waited.
         StatusIgnoresWaiting,
+        /// A request that finds a boundary strict leaves the way open for an earlier attempt that restores the previous mode.
+        StrictIsNotFenced,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 123] = [
+        pub const ALL: [(&'static str, Self); 124] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -410,6 +412,7 @@ mod planted {
             ("take-over-ignores-erasures", Self::TakeOverIgnoresErasures),
             ("deadline-ends-moving-transfer", Self::DeadlineEndsMovingTransfer),
             ("status-ignores-waiting", Self::StatusIgnoresWaiting),
+            ("strict-is-not-fenced", Self::StrictIsNotFenced),
         ];
 
         /// The fault of this name.

@@ -8,6 +8,7 @@ use tidemark_state_machine::{
     Boundary,
     catalog::schemas::{SchemaChange, SchemaMode, SchemasRow, TYPES_MAX},
     read::Census,
+    seeded,
 };
 use tokio::time::Instant;
 
@@ -71,6 +72,12 @@ impl Api {
                 if !checked? {
                     return Ok(v1::SetSchemaModeResponse { complete: false, progress: Some(progress) });
                 }
+            }
+            // An earlier attempt that gave up may still be restoring the previous mode. Writing the mode again makes that change conflict.
+            let was_strict_before = mode == SchemaMode::Strict && known(progress.previous_mode) == Some(mode);
+            let needs_fence = row.mode() == mode && was_strict_before && !seeded!(StrictIsNotFenced);
+            if needs_fence && !self.change_schemas(&mut boundary, SchemaChange::Mode(mode), deadline).await? {
+                continue;
             }
             if row.mode() != mode {
                 if !self.change_schemas(&mut boundary, SchemaChange::Mode(mode), deadline).await? {
