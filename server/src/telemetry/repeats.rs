@@ -8,9 +8,17 @@ use tracing::{Event, Level, Subscriber, callsite::Identifier};
 use tracing_subscriber::{Layer, layer::Context};
 
 /// One place in openraft's code warns at most once in this time.
-const REPEAT_AFTER: Duration = Duration::from_secs(30);
+const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
-/// Drops the warnings of openraft that come too soon after one from the same place.
+/// These report each failed call to a member. The leader says the same once a minute, with the member and the cause.
+const REPLACED: [(&str, Level); 4] = [
+    ("openraft::replication", Level::WARN),
+    ("openraft::replication::snapshot_transmitter", Level::ERROR),
+    ("openraft::engine::handler::replication_handler", Level::WARN),
+    ("openraft::core::heartbeat::failure_log", Level::WARN),
+];
+
+/// Drops the warnings of openraft that are replaced, or that come too soon after one from the same place.
 #[derive(Debug, Default)]
 pub(super) struct Repeats {
     logged: Mutex<HashMap<Identifier, Instant>>,
@@ -19,6 +27,9 @@ pub(super) struct Repeats {
 impl<S: Subscriber> Layer<S> for Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let metadata = event.metadata();
+        if REPLACED.contains(&(metadata.target(), *metadata.level())) {
+            return false;
+        }
         if *metadata.level() != Level::WARN || !metadata.target().starts_with("openraft") {
             return true;
         }
@@ -56,8 +67,10 @@ mod tests {
         let subscriber =
             tracing_subscriber::registry().with(Repeats::default()).with(Count(Arc::clone(&lines)));
         let _default = tracing::subscriber::set_default(subscriber);
-        for _ in 0..61 {
+        for _ in 0..121 {
+            tracing::warn!(target: "openraft::core::raft_core", "a vote was not answered");
             tracing::warn!(target: "openraft::replication", "cannot reach the member");
+            tracing::error!(target: "openraft::replication::snapshot_transmitter", "no snapshot was sent");
             tokio::time::advance(Duration::from_secs(1)).await;
         }
         assert_eq!(lines.swap(0, Relaxed), 3);
