@@ -173,6 +173,8 @@ pub fn examine(vfs: &dyn Vfs, engines: &[Arc<dyn Engine>], dir: &Path, group_id:
         }),
         _ => None,
     };
+    let is_reverted = |identity| crate::group::reverted::check(vfs, dir, identity).err();
+    let mismatch = mismatch.or_else(|| identity.as_ref().ok().and_then(is_reverted).map(Problem::from));
     let database = database.map(|(database, _)| database);
     Examination { identity, log, database, mismatch }
 }

@@ -9,7 +9,7 @@ mod log_cutter;
 mod members;
 mod observe;
 mod read_index;
-mod reverted;
+pub(crate) mod reverted;
 mod stall_monitor;
 
 use std::{
@@ -139,7 +139,7 @@ pub async fn start<RT: AsyncRuntime>(
     environment: Environment,
 ) -> Result<Handle, StartError> {
     let identity = options.identity;
-    reverted::check(&options, &environment)?;
+    reverted::check(&*environment.vfs, &options.data_dir, &identity)?;
     let log = open_log(&options, &environment).await?;
     let databases = open_databases(&options, &environment).await?;
     let replica = Replica::open(environment.clone(), Arc::clone(&databases), log.handle(), options.group_id)

@@ -442,9 +442,13 @@ impl Handle {
         let silence = self.space().since_heard(member.node_id);
         let upper_bound = MEMBER_SILENCE_MAX.max(timeout * 3 / 2);
         let silence_max = (3 * self.patience_with(member.node_id)).clamp(MEMBER_SILENCE_MIN, upper_bound);
-        let is_silent = silence.unwrap_or(has_led).min(has_led) >= silence_max;
+        let left = silence_max.saturating_sub(silence.unwrap_or(has_led).min(has_led));
         let is_worth_dialling = silence.is_none_or(|silence| silence > has_led.min(timeout / 4));
-        is_silent || is_worth_dialling && self.inner.transport.is_refused(&member.address()).await
+        if left.is_zero() || !is_worth_dialling {
+            return left.is_zero();
+        }
+        // A member that is cut off does not answer the dial either, which must not delay the next check.
+        tokio::time::timeout(left, self.inner.transport.is_refused(&member.address())).await.unwrap_or(false)
     }
 
     /// What this member knows about consensus.

@@ -78,7 +78,8 @@ impl StallMonitor {
 
     fn warn(&self, status: &Status) {
         for (member, progress) in followers(self.replication(), status, self.own_id) {
-            if text::is_stalled(&progress) && self.replication().may_warn(member, "stalled") {
+            let is_silent = progress.silent_ms >= text::WAIT_MS;
+            if (is_silent || text::is_stalled(&progress)) && self.replication().may_warn(member, "stalled") {
                 tracing::warn!(member, "a member does not keep up: {}", text::cause(&progress).what);
             }
         }

@@ -102,6 +102,11 @@ impl MemberTraffic {
         *report = Report { at: Some(Instant::now()), received, resumptions };
     }
 
+    /// Notes an interruption that was too short to show in the heartbeats.
+    pub(super) fn interrupt(&self) {
+        self.report.lock().resumptions += 1;
+    }
+
     pub(super) fn report(&self) -> Report {
         *self.report.lock()
     }

@@ -378,7 +378,7 @@ settings! {
         /// Threads that check the conditions of appends against the history. Long checks get the same number again. 0: half
         /// of the cores that this process may use.
         history_check_threads: usize as CountOrZero = 0, shown "0: half of the cores";
-        /// How long an entry may take before the outcome of its appends is reported as unknown.
+        /// How long an entry may take before the outcome of its appends is reported as unknown, unless members are still receiving it.
         flush_timeout_ms: u64 as Millis = 30_000;
     }
 

@@ -66,7 +66,7 @@ impl OfClient {
 }
 
 impl Watchdog for OfClient {
-    const TICK: Duration = Duration::from_secs(2);
+    const TICK: Duration = Duration::from_secs(5);
 
     fn read(&mut self, bytes: &[u8]) {
         self.is_http2.get_or_insert_with(|| bytes.starts_with(b"PRI "));

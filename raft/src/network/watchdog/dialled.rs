@@ -33,6 +33,10 @@ pub(in crate::network) struct Dialled {
 
 impl Dialled {
     pub(in crate::network) fn new(lane: Lane, traffic: Arc<MemberTraffic>, keep_alive: Duration) -> Self {
+        if lane == Lane::Control {
+            // Whatever has ended the last one may have hit the other connections too, without telling them.
+            traffic.interrupt();
+        }
         Self {
             lane,
             report: traffic.report(),

@@ -43,7 +43,7 @@ async fn heartbeats(traffic: &MemberTraffic, seconds: u64, step: u64) {
 }
 
 /// When a connection for appends ends that has sent something and gets no response, while `network` plays.
-async fn end_of_upload(network: impl AsyncFnOnce(&MemberTraffic)) -> Option<u64> {
+async fn end_of_upload(network: impl AsyncFnOnce(&Arc<MemberTraffic>)) -> Option<u64> {
     let traffic = Traffic::default().with(2);
     heartbeats(&traffic, 1, 0).await;
     let (mut connection, _far) = watched(Dialled::new(Lane::Append, Arc::clone(&traffic), KEEP_ALIVE));
@@ -73,6 +73,15 @@ async fn an_interruption_replaces_a_stalled_connection_unless_it_was_in_a_long_t
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_connection_for_heartbeats_replaces_a_stalled_one_for_appends() {
+    let end = end_of_upload(async |traffic| {
+        Dialled::new(Lane::Control, Arc::clone(traffic), KEEP_ALIVE);
+        heartbeats(traffic, 20, 0).await;
+    });
+    assert_eq!(end.await, Some(1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_upload_to_an_earlier_release_gets_a_minute() {
     assert_eq!(end_of_upload(async |traffic| traffic.learn(None, SECOND)).await, Some(60));
 }
@@ -95,8 +104,11 @@ async fn the_uploads_of_a_member_are_counted_and_may_pause() {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_client_gets_the_time_that_its_download_needs_and_http1_is_left_alone() {
-    let cases =
-        [("PRI * HTTP/2.0", 0, Some(32)), ("PRI * HTTP/2.0", 4 << 20, Some(96)), ("GET / HTTP/1.1", 0, None)];
+    let cases = [
+        ("PRI * HTTP/2.0", 0, Some(35)),
+        ("PRI * HTTP/2.0", 4 << 20, Some(100)),
+        ("GET / HTTP/1.1", 0, None),
+    ];
     for (greeting, download_bytes, expected) in cases {
         let (mut connection, mut far) = watched(OfClient::default());
         far.write_all(greeting.as_bytes()).await.unwrap();
