@@ -15,6 +15,7 @@ mod drain;
 mod duty;
 mod environment;
 mod executor;
+mod gray;
 pub mod histories;
 pub mod leases;
 mod leftovers;

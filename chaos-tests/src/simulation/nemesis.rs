@@ -5,7 +5,12 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tokio::time::Instant;
 
-use super::{cluster::Cluster, network::Quality, node::Crash, trace::What};
+use super::{
+    cluster::Cluster,
+    network::{Narrow, Quality},
+    node::Crash,
+    trace::What,
+};
 use crate::workloads::Nodes;
 
 /// Simulated time of one sync, from a fast disk to one that is about to fail.
@@ -36,7 +41,8 @@ impl Nemesis {
                 28..30 => self.crash_all(),
                 30..45 => self.partition(),
                 45..70 => self.heal(),
-                70..80 => self.weather(),
+                70..77 => self.weather(),
+                77..80 => self.narrow(),
                 80..85 => self.jump_clock(),
                 85..95 if self.slows_disks => self.slow_disk(),
                 90..100 => self.reject(),
@@ -130,6 +136,14 @@ impl Nemesis {
         };
         self.note(format!("{quality:?}"));
         self.cluster.network.set_quality(quality);
+    }
+
+    fn narrow(&mut self) {
+        let node =
+            self.cluster.leader().filter(|_| self.random.random_bool(0.6)).unwrap_or_else(|| self.any_node());
+        let narrow = if self.random.random_bool(0.5) { Narrow::Slow(20_000) } else { Narrow::BlackHole };
+        self.note(format!("the ways of node {node} are {narrow:?}"));
+        self.cluster.network.narrow(node, (1..=self.cluster.count()).filter(|other| *other != node), narrow);
     }
 
     fn slow_disk(&mut self) {

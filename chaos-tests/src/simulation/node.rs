@@ -287,7 +287,7 @@ impl Node {
         let (readiness, readiness_receiver) = watch::channel(Readiness::Recovering);
         let readiness = Arc::new(readiness);
         let limits = Limits::DEFAULT;
-        let sequencer = Sequencer::start(raft.clone(), &environment, self.sequencer_options(&limits, &raft));
+        let sequencer = Sequencer::start(raft.clone(), &environment, self.sequencer_options(&limits));
         let options = HistoryCheckOptions {
             threads: 1,
             scan_keys: limits.check_scan_keys,
@@ -416,16 +416,16 @@ impl Node {
         }
     }
 
-    fn sequencer_options(&self, limits: &Limits, raft: &Handle) -> SequencerOptions {
+    fn sequencer_options(&self, limits: &Limits) -> SequencerOptions {
         let bytes = |limit: u64| usize::try_from(limit).expect("the default limits fit in memory");
         SequencerOptions {
             queue_requests: limits.queue_requests,
             queue_bytes: bytes(limits.queue_bytes),
             entry_requests: limits.entry_requests,
             entry_events: limits.entry_events,
-            // Segments are small here, and an entry has to fit into one.
+            // Segments are small here. Only a single large append exceeds one.
             entry_bytes: bytes(u64::from(self.inner.profile.segment_bytes) / 4),
-            max_entry_bytes: raft.log().entry_bytes_max(),
+            max_entry_bytes: limits.max_entry_bytes,
             batch_delay: Duration::ZERO,
             entries_in_flight: self.inner.profile.entries_in_flight,
             flush_timeout: Duration::from_secs(30),

@@ -1,7 +1,9 @@
 //! One run: a safety phase in which the seed breaks things, a liveness phase in which everything must converge,
 //! and the verdict.
 
-use std::{collections::BTreeMap, fmt, panic::AssertUnwindSafe, sync::Arc, time::Duration};
+mod summary;
+
+use std::{fmt, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
@@ -12,37 +14,27 @@ use tokio::{
     time::Instant,
 };
 
+pub use self::summary::Summary;
 use super::{
     archive::{self, Archiving},
     cluster::{Cluster, NODES},
     contender::Contender,
     duty::DUTIES,
+    gray::{self, Gray, Observer},
     leftovers,
     nemesis::Nemesis,
     network::Quality,
     node::{ADMIN_TOKEN, Profile},
     panics, scrub,
-    trace::{Step, Trace, TraceHash, What},
+    trace::{Step, Trace, What},
 };
 use crate::{
-    history::{
-        self, Append, FinalState, Handled, History, LeaseChange, LeaseStep, Outcome, Planned, SeenEvent, Told,
-    },
+    history::{self, FinalState, History, LeaseChange, LeaseStep, SeenEvent},
     invariants::{self, Violation},
     workloads::{
-        self,
-        churn::Churn,
-        decisions::Client,
-        erasure::ErasureClient,
-        groups::Groups,
-        ledger::{Entry, Kind, LedgerClient},
-        optimistic::OptimisticClient,
-        registration::{Claim, RegistrationClient},
-        retention::RetentionClient,
-        revocations::Revocations,
-        schedules::Scheduler,
-        schemas::SchemaClient,
-        subscriber::Subscriber,
+        self, churn::Churn, decisions::Client, erasure::ErasureClient, groups::Groups, ledger::LedgerClient,
+        optimistic::OptimisticClient, registration::RegistrationClient, retention::RetentionClient,
+        revocations::Revocations, schedules::Scheduler, schemas::SchemaClient, subscriber::Subscriber,
     },
 };
 
@@ -79,6 +71,9 @@ const SCRUBS_EVERY: u64 = 3;
 
 /// One of this many runs has schemas.
 const SCHEMAS_EVERY: u64 = 5;
+
+/// One of this many runs ends with a fault that half works.
+const GRAY_EVERY: u64 = 3;
 
 /// How long things break, in simulated time.
 pub(super) const SAFETY_PHASE: Duration = Duration::from_secs(25);
@@ -124,98 +119,6 @@ impl fmt::Display for Listed<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let texts: Vec<String> = self.0.iter().map(ToString::to_string).collect();
         f.write_str(&texts.join("; "))
-    }
-}
-
-/// What a run came to, in numbers.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Summary {
-    /// Acknowledged appends.
-    pub acknowledged: usize,
-    /// Refused appends.
-    pub rejected: usize,
-    /// Appends with unknown outcome.
-    pub unknown: usize,
-    /// Acknowledged saves with a context.
-    pub conditional: usize,
-    /// Saves whose context did not hold.
-    pub conflicts: usize,
-    /// Saves that took part in a race.
-    pub racers: usize,
-    /// Answered reads.
-    pub reads: usize,
-    /// Leaderships.
-    pub elections: usize,
-    /// Things that were broken or repaired.
-    pub faults: usize,
-    /// Events in the final log.
-    pub events: usize,
-    /// Transfers of money.
-    pub transfers: usize,
-    /// Names that were registered, each as often as it was.
-    pub registrations: usize,
-    /// Events that subscribers were told of.
-    pub told: usize,
-    /// Streams of subscribers.
-    pub streams: usize,
-    /// Events that happened later than they were saved, by the last read.
-    pub happened: usize,
-    /// Events that were taken back before they happened.
-    pub cancelled: usize,
-    /// Events that consumers of groups got.
-    pub delivered: usize,
-    /// Those among them that were not the first attempt of their event.
-    pub redelivered: usize,
-    /// Events that were parked.
-    pub parked: usize,
-}
-
-impl Run {
-    /// The hash of everything that happened.
-    pub fn hash(&self) -> TraceHash {
-        TraceHash::of(&self.steps)
-    }
-
-    /// The run in numbers.
-    pub fn summary(&self) -> Summary {
-        let appends =
-            |wanted: fn(&Append) -> bool| self.history.appends.iter().filter(|append| wanted(append)).count();
-        let all = self.history.subscribers.iter().flat_map(|subscriber| &subscriber.told);
-        let told = |wanted: fn(&Told) -> bool| all.clone().filter(|told| wanted(told)).count();
-        let planned = &self.history.planned;
-        let shown = planned.iter().rev().find_map(|step| match step {
-            Planned::Read { events, .. } => Some(events.as_slice()),
-            _ => None,
-        });
-        let shown = shown.unwrap_or_default();
-        let consumed = &self.history.consumed;
-        let attempts = consumed.iter().flat_map(|group| &group.steps).filter_map(|step| match step {
-            Handled::Delivered(delivery) => Some(delivery.attempt),
-            Handled::Said(_) | Handled::Left { .. } => None,
-        });
-        let events = self.history.final_events();
-        let debits = events.iter().filter_map(Entry::of).filter(|entry| entry.kind == Kind::Debited);
-        Summary {
-            acknowledged: appends(Append::is_acknowledged),
-            rejected: appends(|append| matches!(append.outcome, Outcome::Rejected { .. })),
-            unknown: appends(|append| matches!(append.outcome, Outcome::Unknown)),
-            conditional: appends(|append| append.is_acknowledged() && !append.context.is_empty()),
-            conflicts: appends(|append| matches!(append.outcome, Outcome::Conflict { .. })),
-            racers: appends(|append| append.race.is_some()),
-            reads: self.history.reads.len(),
-            elections: self.history.elections.len(),
-            faults: self.steps.iter().filter(|step| matches!(step.what, What::Fault(_))).count(),
-            events: events.len(),
-            transfers: debits.count(),
-            registrations: events.iter().filter_map(Claim::of).filter(|claim| claim.is_registered).count(),
-            told: told(|told| matches!(told, Told::Event(_))),
-            streams: told(|told| matches!(told, Told::Opened { .. })),
-            happened: shown.len(),
-            cancelled: planned.iter().filter(|step| matches!(step, Planned::Cancelled { .. })).count(),
-            delivered: attempts.clone().count(),
-            redelivered: attempts.filter(|attempt| *attempt > 1).count(),
-            parked: consumed.iter().flat_map(|group| &group.parked).map(BTreeMap::len).sum(),
-        }
     }
 }
 
@@ -327,6 +230,7 @@ async fn simulate(nodes: u64, seed: u64, archives: bool) -> Result<Run, Failure>
     }
 
     let history = Arc::new(Mutex::new(History::default()));
+    let observer = Observer::start(&cluster);
     let until = Instant::now() + SAFETY_PHASE;
     let pause_max = Duration::from_millis([60, 200, 600][random.random_range(0..3)]);
     let clients: Vec<_> = (1..=random.random_range(2..=6))
@@ -402,11 +306,13 @@ async fn simulate(nodes: u64, seed: u64, archives: bool) -> Result<Run, Failure>
     nemesis.await.map_err(|error| Failure::Panicked(error.to_string()))?;
 
     repair(&cluster);
+    observer.all_is_repaired();
     let clients = clients.into_iter().chain(churn).chain(subscribers).chain(books);
     for client in clients.chain([scheduler]).chain(groups) {
         client.await.map_err(|error| Failure::Panicked(error.to_string()))?;
     }
     converge(&cluster).await?;
+    let liveness = observer.judge_by_commits();
     if let Some(archive) = archive {
         history.lock().archive = archive.finish().await?;
     }
@@ -427,7 +333,14 @@ async fn simulate(nodes: u64, seed: u64, archives: bool) -> Result<Run, Failure>
     history.catalog = workloads::catalog(&cluster, 1).await.map_err(Failure::NotConverged)?;
     take_from_trace(&mut history, &steps);
     let violations = invariants::violations(&history);
-    if violations.is_empty() { Ok(Run { steps, history }) } else { Err(Failure::Violated(violations)) }
+    if !violations.is_empty() {
+        return Err(Failure::Violated(violations));
+    }
+    liveness?;
+    if seed % GRAY_EVERY == 2 {
+        gray::episode(&cluster, Gray::draw(&mut random), random.random()).await?;
+    }
+    Ok(Run { steps, history })
 }
 
 pub(super) fn profile(random: &mut SmallRng) -> Profile {

@@ -290,6 +290,66 @@ async fn the_last_voter_stays() {
     assert!(why.contains("only voter"), "{why}");
 }
 
+/// Such a member once stayed behind until the leader changed, while status called it up to date.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_was_set_back_to_an_earlier_copy_is_named_and_stops_for_good() {
+    // Only the leader that has its acknowledgements can tell, so a busy machine must not cause an election.
+    let mut cluster = Cluster::start(3, |config| config.raft.election_min_ms = 1_900).await;
+    let leader = cluster.leader().await;
+    let reverted = (leader + 1) % 3;
+    let client = cluster.client(leader).await;
+    client.create_boundary(boundary("orders")).await.expect("the boundary is created");
+    cluster.stop_node(reverted).await;
+    let directory = cluster.data_dir(reverted).to_owned();
+    let copy = directory.with_extension("copy");
+    assert!(std::process::Command::new("cp").arg("-a").args([&directory, &copy]).status().unwrap().success());
+    cluster.start_node(reverted).await;
+    client.save(numbered(0)).await.expect("the first save");
+    let id = reverted as u64 + 1;
+    let is_level = |member: &MemberInfo| member.reachable && member.lag_entries == 0;
+    until_member(&client, id, "it has acknowledged the save", is_level).await;
+
+    cluster.stop_node(reverted).await;
+    std::fs::remove_dir_all(&directory).unwrap();
+    std::fs::rename(&copy, &directory).unwrap();
+    cluster.start_node(reverted).await;
+    let node = cluster.nodes[reverted].as_ref().expect("it was started");
+    let stopped = tokio::time::timeout(PATIENCE, node.stopped()).await.expect("it must not go on");
+    assert!(matches!(&stopped, StopReason::Fault(why) if why.contains("Replace this member")), "{stopped:?}");
+    cluster.stop_node(reverted).await;
+
+    client.save(numbered(1)).await.expect("the others go on");
+    let problems = tidemark_proto::text::health::problems(&client.cluster_info().await.unwrap(), 0);
+    assert!(problems[0].what.starts_with(&format!("node {id} has lost entries")), "{problems:?}");
+    let refused = Node::start(cluster.config(reverted).clone()).await.err().expect("it stays out");
+    assert!(refused.to_string().contains("Replace this member"), "{refused}");
+}
+
+/// A leader with raised limits once logged an entry that the others could not receive, and nothing was written from then on.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_take_an_entry_above_their_own_limits_and_segments() {
+    let mut cluster = Cluster::start(3, support::keep_little_log).await;
+    let raised = (cluster.leader().await + 1) % 3;
+    cluster.stop_node(raised).await;
+    let defaults = Config::default();
+    cluster.config(raised).limits = defaults.limits;
+    cluster.config(raised).raft.segment_bytes = defaults.raft.segment_bytes;
+    cluster.start_node(raised).await;
+    let client = cluster.client(raised).await;
+    client.create_boundary(boundary("orders")).await.expect("the boundary is created");
+    let transfer = Change::Transfer(TransferLeadership { node_id: raised as u64 + 1 });
+    client.change_members(transfer).await.expect("it leads");
+
+    let data = format!(r#"{{"text":"{}"}}"#, "x".repeat(900_000));
+    let large = SaveRequest::new("orders").event(EventToSave::new("Scanned", data));
+    client.save(large).await.expect("a majority takes it");
+    let other = (raised + 1) % 3;
+    cluster.stop_node(other).await;
+    cluster.start_node(other).await;
+    client.save(numbered(1)).await.expect("appends go on");
+    assert!(client.compare_replicas(PATIENCE).await.expect("they are compared").equal);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wiped_node_is_refused_under_its_old_id_and_joins_under_a_new_one() {
     let mut cluster = Cluster::start(3, |_| {}).await;
