@@ -68,6 +68,7 @@ nav:
       - operations/reverse-proxy.md
       - operations/console.md
       - operations/members.md
+      - operations/networks.md
       - operations/upgrades.md
       - operations/backups.md
       - operations/archive.md
