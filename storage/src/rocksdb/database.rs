@@ -301,7 +301,10 @@ fn link_files(dir: &Path) -> Result<PathBuf> {
         for entry in fs::read_dir(dir)? {
             let entry = entry?;
             if entry.file_type()?.is_file() {
-                fs::hard_link(entry.path(), links.join(entry.file_name()))?;
+                let file = entry.path();
+                let link = links.join(entry.file_name());
+                // Not every file system has hard links.
+                fs::hard_link(&file, &link).or_else(|_refused| fs::copy(&file, &link).map(drop))?;
             }
         }
         Ok(())

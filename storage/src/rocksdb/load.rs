@@ -1,6 +1,10 @@
 //! Bulk loading: sorted rows become table files, which the database takes over in one step.
 
-use std::{fs::File, path::PathBuf, sync::Arc};
+use std::{
+    fs::{self, File},
+    path::PathBuf,
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
@@ -12,7 +16,7 @@ use crate::{
     error::{Error, Result},
 };
 
-use super::{compression, database::Shared, families::Family, fault};
+use super::{checkpoint, compression, database::Shared, families::Family, fault};
 
 /// A file is synced in steps of this size. One sync of all of it would stall the log of any node on the same disk.
 const SYNC_BYTES: usize = 1 << 20;
@@ -106,7 +110,9 @@ impl BulkLoad for Load {
     fn finish(mut self: Box<Self>) -> Result<()> {
         self.finish_table()?;
         let mut options = IngestExternalFileOptions::default();
-        options.set_move_files(true);
+        // RocksDB moves a file by a hard link, and copies it instead only after some kinds of refusal.
+        let moves = !self.shared.is_on_disk() || checkpoint::can_link(self.shared.dir());
+        options.set_move_files(moves);
         for family in Family::ALL {
             let files = self.files.iter().filter(|(of, _)| *of == family).map(|(_, file)| file);
             let files: Vec<_> = files.collect();
@@ -114,6 +120,11 @@ impl BulkLoad for Load {
                 let db = self.shared.db();
                 let taken = db.ingest_external_file_cf_opts(family.handle(db), &options, files);
                 taken.map_err(|error| fault("load table files into", self.shared.dir(), error))?;
+            }
+        }
+        if !moves {
+            for (_, file) in &self.files {
+                fs::remove_file(file).map_err(|error| Error::io("remove", file, error))?;
             }
         }
         self.shared.flush()

@@ -9,6 +9,10 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
+use rustix::{
+    fs::{CWD, RenameFlags, renameat_with},
+    io::Errno,
+};
 use tidemark_raft::archive::Store;
 use tokio::{sync::mpsc, task::spawn_blocking};
 use tokio_stream::wrappers::ReceiverStream;
@@ -52,8 +56,8 @@ impl Store for Directory {
             let linked = file
                 .write_all(&content)
                 .and_then(|()| file.sync_all())
-                .and_then(|()| fs::hard_link(&temporary, path));
-            fs::remove_file(&temporary)?;
+                .and_then(|()| publish(&temporary, path));
+            unless(ErrorKind::NotFound, fs::remove_file(&temporary))?;
             let is_new = unless(ErrorKind::AlreadyExists, linked)?.is_some();
             File::open(folder)?.sync_all().map(|()| is_new)
         });
@@ -95,6 +99,23 @@ impl Store for Directory {
             Ok(())
         });
         deleted.await.map(drop)
+    }
+}
+
+/// Gives a complete file its name, in one step that fails if the name exists. The fencing of writers depends on that.
+fn publish(temporary: &Path, path: &Path) -> io::Result<()> {
+    let refusal = match fs::hard_link(temporary, path) {
+        Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::Unsupported) => error,
+        linked => return linked,
+    };
+    match renameat_with(CWD, temporary, CWD, path, RenameFlags::NOREPLACE) {
+        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => Err(io::Error::new(
+            ErrorKind::Unsupported,
+            format!(
+                "the file system has neither hard links nor a rename that never replaces a file, so choose another: {refusal}"
+            ),
+        )),
+        renamed => Ok(renamed?),
     }
 }
 
