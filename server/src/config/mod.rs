@@ -175,7 +175,7 @@ impl Effective {
     }
 
     fn apply_environment(&mut self, variables: &[(String, String)]) -> Result<(), ConfigError> {
-        for (name, text) in variables.iter().filter(|(name, _)| is_setting(name)) {
+        for (name, text) in variables.iter().filter(|(name, text)| is_setting(name, text)) {
             let origin = Origin::Environment(name.clone());
             let Some(key) = KEYS.iter().find(|key| key.variable() == *name) else {
                 let known = KEYS.iter().map(Key::variable);
@@ -201,15 +201,27 @@ impl Effective {
     }
 }
 
-/// Kubernetes adds variables like `TIDEMARK_SERVICE_HOST` and `TIDEMARK_PORT_7400_TCP` for a service that is called
-/// `tidemark`; a node must not refuse to start because of them.
-fn is_setting(variable: &str) -> bool {
+fn is_setting(variable: &str, value: &str) -> bool {
     let Some(name) = variable.strip_prefix("TIDEMARK_") else { return false };
-    let service_link = name == "PORT"
-        || name.starts_with("PORT_")
-        || name.contains("SERVICE_HOST")
-        || name.contains("SERVICE_PORT");
-    !service_link && !OTHER_VARIABLES.contains(&variable)
+    !is_service_link(name, value) && !OTHER_VARIABLES.contains(&variable)
+}
+
+/// Whether Kubernetes has set the variable `TIDEMARK_{name}`, for a service such as `tidemark` or `tidemark-metrics`. The
+/// service's name is followed by `SERVICE_HOST`, `SERVICE_PORT`, `SERVICE_PORT_GRPC`, `PORT`, `PORT_7400_TCP` or `PORT_7400_TCP_ADDR`.
+fn is_service_link(name: &str, value: &str) -> bool {
+    let is_protocol =
+        |word: &str| ["tcp", "udp", "sctp"].iter().any(|known| word.eq_ignore_ascii_case(known));
+    let words = Vec::from_iter(name.split('_'));
+    match words[..] {
+        ["PORT", ..] => true,
+        _ if name.contains("SERVICE_HOST") || name.contains("SERVICE_PORT") => true,
+        // With a plain number, somebody has guessed the name of a setting.
+        [.., "PORT"] if value.split_once("://").is_some_and(|(scheme, _)| is_protocol(scheme)) => true,
+        [.., "PORT", port, protocol, "PROTO" | "PORT" | "ADDR"] | [.., "PORT", port, protocol] => {
+            port.parse::<u16>().is_ok() && is_protocol(protocol)
+        }
+        _ => false,
+    }
 }
 
 /// The key that was probably meant: one of the same name in another section, else the one that looks most alike.

@@ -17,7 +17,7 @@ A node reads, each stronger than the one before:
 3. flags of `tidemark server`: the key with dashes (`--raft-heartbeat-ms`); keys of `cluster` do without the
    section (`--node-id`).
 
-Unknown keys, also unknown variables with the prefix, are refused. Sizes are integers (bytes) or strings with a
+Unknown keys, also unknown variables with the prefix, are refused; the service links of Kubernetes are ignored. Sizes are integers (bytes) or strings with a
 binary unit (`\"64 MiB\"`); times are milliseconds. `tidemark server --print-config` shows the effective values
 and where each of them comes from. Nothing has to be set: `tidemark server` runs a single durable node on
 127.0.0.1:7400 in `./tidemark-data`.

@@ -93,9 +93,18 @@ fn variables_of_the_command_and_of_service_links_are_no_keys() {
         ("TIDEMARK_URL", "x"),
         ("TIDEMARK_SERVICE_HOST", "10.0.0.1"),
         ("TIDEMARK_PORT_7400_TCP", "tcp://10.0.0.1:7400"),
+        ("TIDEMARK_METRICS_SERVICE_PORT_HTTP", "7402"),
+        ("TIDEMARK_METRICS_PORT", "tcp://10.0.0.2:7402"),
+        ("TIDEMARK_METRICS_PORT_7402_TCP", "tcp://10.0.0.2:7402"),
+        ("TIDEMARK_METRICS_PORT_7402_TCP_PORT", "7402"),
+        ("TIDEMARK_METRICS_PORT_7402_TCP_PROTO", "tcp"),
+        ("TIDEMARK_EU_1_PORT_53_UDP_ADDR", "10.0.0.3"),
         ("HOME", "/"),
     ];
     assert_eq!(load(None, &environment, &[]).unwrap().config, Config::default());
+    for guessed in ["TIDEMARK_METRICS_PORT", "TIDEMARK_PEER_PORT_FOR_TCP", "TIDEMARK_METRICS_LISTN"] {
+        assert!(load(None, &[(guessed, "7402")], &[]).is_err(), "{guessed}");
+    }
 }
 
 #[test]
