@@ -207,6 +207,7 @@ async fn serve(
     stop_with_stdin: bool,
     output: Output,
 ) -> Result<(), CliError> {
+    signals::ignore_hangups();
     let parent_gone = async move {
         if stop_with_stdin { signals::stdin_closed().await } else { std::future::pending().await }
     };

@@ -1,4 +1,4 @@
-//! Waits for Ctrl-C, SIGTERM or the end of standard input.
+//! Waits for Ctrl-C, SIGTERM or the end of standard input, and ignores SIGHUP.
 
 use std::io::Read;
 
@@ -16,6 +16,18 @@ pub async fn interrupted() {
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
+}
+
+/// Keeps SIGHUP from ending the process: tools send it to make a server read its files again, or when a terminal closes.
+pub fn ignore_hangups() {
+    let Ok(mut hangups) = signal(SignalKind::hangup()) else { return };
+    tokio::spawn(async move {
+        while hangups.recv().await.is_some() {
+            tracing::info!(
+                "SIGHUP is ignored: certificates are read again when they change, and settings at a restart"
+            );
+        }
+    });
 }
 
 /// Waits until standard input closes; what arrives on it is not looked at.
