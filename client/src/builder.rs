@@ -22,12 +22,13 @@ pub struct ClientBuilder {
     options: Options,
     cluster_identity: Option<ClusterIdentity>,
     trace_context: Option<ContextSource>,
+    outlasts_timeout: bool,
 }
 
 impl ClientBuilder {
     /// A client with these options.
     pub fn new(options: Options) -> Self {
-        Self { options, cluster_identity: None, trace_context: None }
+        Self { options, cluster_identity: None, trace_context: None, outlasts_timeout: false }
     }
 
     /// [`Options::from_environment`], and the identity in `TIDEMARK_CLUSTER_IDENTITY`.
@@ -62,6 +63,13 @@ impl ClientBuilder {
         Self { trace_context: Some(ContextSource(Arc::new(current))), ..self }
     }
 
+    /// For the command line, whose default timeout is nobody's deadline: a large request or response that still moves may
+    /// outlast [`Options::request_timeout`].
+    #[doc(hidden)]
+    pub fn transfers_outlast_timeout(self, outlasts_timeout: bool) -> Self {
+        Self { outlasts_timeout, ..self }
+    }
+
     /// As [`Client::connect`].
     ///
     /// # Errors
@@ -89,6 +97,6 @@ impl ClientBuilder {
     /// # Errors
     /// Bad options.
     pub fn connect_lazy(self) -> Result<Client, Error> {
-        Client::new(self.options, self.cluster_identity, self.trace_context)
+        Client::new(self.options, self.cluster_identity, self.trace_context, self.outlasts_timeout)
     }
 }

@@ -1,14 +1,17 @@
 //! The way to one node: encrypted or not, to the client's cluster only, and with its credentials on every call.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
-use tidemark_proto::v1::{GetServerInfoRequest, event_store_client::EventStoreClient};
-use tidemark_proto::{ApiError, CLUSTER_IDENTITY_KEY, ClusterIdentity, Dialer, Retry, with_causes};
-use tokio::time::Instant;
+use futures::future::{BoxFuture, OptionFuture, ready};
+use tidemark_proto::v1::{GetServerInfoRequest, PingRequest, event_store_client::EventStoreClient};
+use tidemark_proto::{
+    ApiError, CLUSTER_IDENTITY_KEY, ClusterIdentity, Dialer, PROBE_KEY, PROBE_MOVING, Retry, with_causes,
+};
+use tokio::time::{Instant, timeout};
 use tokio_rustls::rustls::{ClientConfig, pki_types::ServerName};
 use tonic::body::Body;
 use tonic::codegen::http::{
@@ -26,7 +29,9 @@ use crate::node::{attempt, within};
 use crate::options::{Options, Tls};
 use crate::pin::Pin;
 use crate::pool::{Pool, Pooled};
+use crate::silence::{Inquiry, UPLOAD_BYTES_MIN};
 use crate::tls::TlsFiles;
+use crate::topology::Topology;
 
 /// Sends calls over one connection.
 pub(crate) type Direct = BoxCloneService<Request<Body>, Response<Body>, Status>;
@@ -47,6 +52,8 @@ struct Target {
     is_private: bool,
     pin: Arc<Pin>,
     is_configured: bool,
+    /// Each attempt with an upload holds a clone.
+    uploads: Arc<()>,
 }
 
 impl Channel {
@@ -57,6 +64,15 @@ impl Channel {
     /// Refuses a node that reports another cluster than the client's.
     pub(crate) fn check(&self, reported: ClusterIdentity) -> Result<(), ApiError> {
         self.target.pin.check(reported, self.target.is_configured)
+    }
+
+    /// Counts a request as an upload while the result is kept, if it is that large.
+    pub(crate) fn uploading(&self, bytes: usize) -> Option<Arc<()>> {
+        (bytes > UPLOAD_BYTES_MIN).then(|| Arc::clone(&self.target.uploads))
+    }
+
+    pub(crate) fn has_upload(&self) -> bool {
+        self.target.has_upload()
     }
 
     async fn send(self, request: Request<Body>) -> Result<Response<Body>, Status> {
@@ -89,20 +105,45 @@ impl Service<Request<Body>> for Channel {
 }
 
 impl Target {
+    fn has_upload(&self) -> bool {
+        Arc::strong_count(&self.uploads) > 1
+    }
+
     fn tls(&self) -> Option<Arc<ClientConfig>> {
         self.server_name.as_ref().and(self.connector.tls.as_ref()).map(TlsFiles::current)
     }
 
     async fn open(self: Arc<Self>, tls: Option<Arc<ClientConfig>>) -> Result<Pooled, ApiError> {
-        let secured = tls.clone().zip(self.server_name.clone());
-        let connection = Connection::open(self.origin.clone(), secured, &self.connector.options)
-            .await
-            .map_err(|error| ApiError::Transport {
-                code: Code::Unavailable,
-                message: with_causes(&error.to_string(), &*error),
-            })?;
+        let inquiry = |link| Box::new(Silent { target: Arc::clone(&self), link }) as Box<dyn Inquiry>;
+        let connection = self.connect(tls.clone(), &self.connector.options, inquiry).await?;
         let pooled = Pooled::new(connection, tls);
         self.identify(&pooled).await.map(|()| pooled)
+    }
+
+    async fn connect(
+        &self,
+        tls: Option<Arc<ClientConfig>>,
+        options: &Options,
+        inquiry: impl FnOnce(HeaderValue) -> Box<dyn Inquiry>,
+    ) -> Result<Connection, ApiError> {
+        let secured = tls.zip(self.server_name.clone());
+        Connection::open(self.origin.clone(), secured, options, inquiry).await.map_err(|error| {
+            ApiError::Transport { code: Code::Unavailable, message: with_causes(&error.to_string(), &*error) }
+        })
+    }
+
+    /// Asks over a new connection whether an upload is arriving on the one named `link`.
+    async fn probe(self: &Arc<Self>, link: &HeaderValue) -> Result<bool, Status> {
+        let patient = Options {
+            connect_timeout: HANDSHAKE_TIMEOUT,
+            keep_alive_timeout: HANDSHAKE_TIMEOUT,
+            ..Options::default()
+        };
+        let connection = self.connect(self.tls(), &patient, |_name| Box::new(Unasked)).await?;
+        let direct = self.direct(&connection, self.authorization(&connection).await?);
+        let mut request = tonic::Request::new(PingRequest::default());
+        request.metadata_mut().as_mut().insert(PROBE_KEY, link.clone());
+        Ok(EventStoreClient::new(direct).ping(request).await?.into_inner().payload == PROBE_MOVING)
     }
 
     /// Asks which cluster the node belongs to. Nodes of earlier releases do not check that for each call.
@@ -157,12 +198,49 @@ impl Target {
     }
 }
 
+/// The inquiry into one connection of a pool.
+struct Silent {
+    target: Arc<Target>,
+    link: HeaderValue,
+}
+
+impl Inquiry for Silent {
+    fn is_replaced(&self) -> BoxFuture<'_, bool> {
+        let address = self.target.origin.authority().map_or("", |authority| authority.as_str());
+        let topology = self.target.connector.topology.get().and_then(Weak::upgrade);
+        let question = topology.and_then(|topology| topology.is_replaced(address));
+        OptionFuture::from(question).map(Option::unwrap_or_default).boxed()
+    }
+
+    fn is_uploading(&self, patience: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            self.target.has_upload()
+                && matches!(timeout(patience, self.target.probe(&self.link)).await, Ok(Ok(true)))
+        })
+    }
+}
+
+/// The connection of a probe causes no further questions.
+struct Unasked;
+
+impl Inquiry for Unasked {
+    fn is_replaced(&self) -> BoxFuture<'_, bool> {
+        ready(false).boxed()
+    }
+
+    fn is_uploading(&self, _patience: Duration) -> BoxFuture<'_, bool> {
+        ready(false).boxed()
+    }
+}
+
 /// What all connections of a client have in common.
 pub(crate) struct Connector {
     pub(crate) options: Options,
     authorizer: Option<Authorizer>,
     /// For addresses without a scheme, among them those of members that are found; nothing: plain text.
     tls: Option<TlsFiles>,
+    /// Set once that exists.
+    pub(crate) topology: OnceLock<Weak<Topology>>,
 }
 
 impl Connector {
@@ -171,7 +249,8 @@ impl Connector {
         let are_all_plain = options.addresses.iter().all(|address| address.starts_with("http://"));
         let tls = options.tls.clone().filter(|_| !are_all_plain).or_else(|| has_https.then(Tls::default));
         let authorizer = options.credentials.clone().map(Authorizer::new);
-        Ok(Arc::new(Self { tls: tls.map(TlsFiles::load).transpose()?, authorizer, options }))
+        let tls = tls.map(TlsFiles::load).transpose()?;
+        Ok(Arc::new(Self { tls, authorizer, options, topology: OnceLock::new() }))
     }
 
     /// A node has not accepted the caller: the next call reads the credentials anew.
@@ -206,6 +285,7 @@ impl Connector {
             is_private,
             pin: Arc::clone(pin),
             is_configured: self.options.addresses.iter().any(|configured| bare(configured) == bare_address),
+            uploads: Arc::default(),
         };
         Ok(Channel { target: Arc::new(target), pool: Arc::default() })
     }

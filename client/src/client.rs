@@ -11,22 +11,27 @@ use tidemark_proto::{ApiError, ClusterIdentity, TraceContext, v1};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
-use tonic::{Response, Status};
+use tonic::{Request, Response, Status};
 
 use crate::builder::ClientBuilder;
 use crate::credentials::Credentials;
 use crate::error::Error;
 use crate::facts::states::States;
 use crate::index_advice::Explained;
+use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
-use crate::retry::{Attempts, Failure};
+use crate::retry::{Attempts, Failure, timeout_for};
+use crate::silence::UPLOAD_BYTES_MIN;
 use crate::spans::ContextSource;
 use crate::topology::Topology;
 use crate::turns::Turns;
 
 /// Extra time for the answer of a replica comparison to arrive.
 const COMPARE_GRACE: Duration = Duration::from_secs(5);
+
+/// Bounds a transfer that may outlast its call. A standstill ends it much earlier, with its connection.
+const TRANSFER_GRACE: Duration = Duration::from_secs(3_600);
 
 /// A client of one cluster. Clones are cheap and share connections, streams and what is known of the cluster.
 ///
@@ -44,6 +49,7 @@ struct Inner {
     states: States,
     explained: Explained,
     trace_context: Option<ContextSource>,
+    outlasts_timeout: bool,
     _refresher: AbortOnDropHandle<()>,
 }
 
@@ -74,11 +80,12 @@ impl Client {
         mut options: Options,
         identity: Option<ClusterIdentity>,
         trace_context: Option<ContextSource>,
+        outlasts_timeout: bool,
     ) -> Result<Self, Error> {
         if options.credentials.as_ref().is_some_and(Credentials::is_of_one_node) {
             options.discovery = Discovery::GivenOnly;
         }
-        let topology = Arc::new(Topology::new(options.clone(), identity)?);
+        let topology = Topology::new(options.clone(), identity)?;
         let _refresher =
             AbortOnDropHandle::new(tokio::spawn(Topology::keep_fresh(Arc::downgrade(&topology))));
         let in_flight = Semaphore::new(options.max_in_flight.clamp(1, Semaphore::MAX_PERMITS));
@@ -91,6 +98,7 @@ impl Client {
                 states: States::default(),
                 explained: Explained::default(),
                 trace_context,
+                outlasts_timeout,
                 _refresher,
             }),
         })
@@ -210,6 +218,16 @@ impl Client {
             .renewing(has_certificate || credentials.as_ref().is_some_and(Credentials::can_change))
     }
 
+    /// By how much an attempt that sends this many bytes may outlast its deadline. A small request may wait behind an upload.
+    pub(crate) fn upload_grace(&self, node: &Node, bytes: usize) -> Duration {
+        if bytes > UPLOAD_BYTES_MIN || node.has_upload() { self.transfer_grace() } else { Duration::ZERO }
+    }
+
+    /// By how much a transfer that moves may outlast the timeout of its call.
+    fn transfer_grace(&self) -> Duration {
+        if self.inner.outlasts_timeout { TRANSFER_GRACE } else { Duration::ZERO }
+    }
+
     pub(crate) fn explained(&self) -> &Explained {
         &self.inner.explained
     }
@@ -275,7 +293,8 @@ impl Client {
             *response.lock() = Some(M::response(encoded)?);
             Ok(())
         };
-        self.repeat_encoded(attempts, attempt_timeout, &message.to_call(), &decode).await?;
+        self.repeat_encoded(attempts, attempt_timeout, (&message.to_call(), message.encoded_len()), &decode)
+            .await?;
         Ok(response.into_inner().expect("the last attempt has decoded its response"))
     }
 
@@ -284,13 +303,19 @@ impl Client {
         &'a self,
         attempts: &'a mut Attempts,
         attempt_timeout: Duration,
-        call: &'a Call,
+        (call, bytes): (&'a Call, usize),
         decode: &'a (dyn Fn(Bytes) -> Result<(), Status> + Sync),
     ) -> BoxFuture<'a, Result<(), Error>> {
         let limit = self.options().max_message_bytes;
-        Box::pin(self.repeat_on_nodes(attempts, attempt_timeout, move |node, until| {
-            attempt(until, move |timeout| async move {
-                let response = encoded::send(node.channel(), within(timeout, call.clone()), limit).await?;
+        Box::pin(self.repeat_on_nodes(attempts, timeout_for(bytes, attempt_timeout), move |node, until| {
+            let grace = self.upload_grace(&node, bytes);
+            attempt(until + grace, move |timeout| async move {
+                let channel = node.channel();
+                let _upload = channel.uploading(bytes);
+                // Without a timeout the node takes its own, which begins when the request has arrived.
+                let request =
+                    if grace.is_zero() { within(timeout, call.clone()) } else { Request::new(call.clone()) };
+                let response = encoded::send(channel, request, limit).await?;
                 decode(response.into_inner()).map(Response::new)
             })
         }))
@@ -305,7 +330,10 @@ impl Client {
     ) -> Result<T, Error> {
         while let Some(until) = attempts.next_deadline(attempt_timeout) {
             let node = self.topology().preferred();
-            match attempt(Arc::clone(&node), until).await {
+            // A response that is arriving may outlast its attempt, but not its call.
+            let limit = attempts.deadline() + self.transfer_grace();
+            let attempted = timeout_at(limit, attempt(Arc::clone(&node), until)).await;
+            match attempted.unwrap_or_else(|_elapsed| Err(Failure::Lost(no_answer()))) {
                 Ok(answer) => {
                     node.succeeded();
                     return Ok(answer);

@@ -11,7 +11,7 @@ use tidemark_proto::v1::consume_response::Item;
 use tidemark_proto::v1::groups_client::GroupsClient;
 use tidemark_proto::{ApiError, v1};
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tonic::{Code, Streaming};
 
 use crate::client::Client;
@@ -22,6 +22,7 @@ use crate::inbox::Inbox;
 use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
 use crate::retry::{Attempts, Failure};
+use crate::silence::unless_stalled;
 
 /// A node sends a heartbeat every ten seconds; the consumer abandons a stream after three missed heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -282,7 +283,7 @@ impl StreamTask {
 async fn next(messages: &mut Streaming<v1::ConsumeResponse>) -> Result<Item, Failure> {
     let ended =
         || Failure::Lost(broken(Code::Unavailable, "the node closed the stream without giving a reason"));
-    match timeout(SILENCE_MAX, messages.message()).await {
+    match unless_stalled(Instant::now() + SILENCE_MAX, SILENCE_MAX, messages.message()).await {
         Ok(Ok(Some(message))) => message.item.ok_or_else(ended),
         Ok(Ok(None)) => Err(ended()),
         Ok(Err(status)) => Err(failure_of(&status)),

@@ -115,6 +115,7 @@ mod reader;
 mod retry;
 mod reused_key;
 mod save;
+mod silence;
 mod spans;
 mod subscription;
 mod tls;

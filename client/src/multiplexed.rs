@@ -108,9 +108,9 @@ impl<R: Response> Multiplexed<R> {
         self.shared.ended.get().is_some_and(|failure| failure.error().code() == Code::Unimplemented)
     }
 
-    /// Sends one request and waits for its answer, the end of the stream or the deadline. Dropping the future takes the
-    /// request back if it is still queued.
-    async fn call(&self, request: Encoded, deadline: Instant) -> Answer<R> {
+    /// Sends one request and waits for its answer, the end of the stream or `grace` after the deadline. Dropping the
+    /// future takes the request back if it is still queued.
+    async fn call(&self, request: Encoded, deadline: Instant, grace: Duration) -> Answer<R> {
         let request_id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let timeout = deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1);
@@ -119,7 +119,7 @@ impl<R: Response> Multiplexed<R> {
         let mut pending = Pending { request_id, receiver, shared: &self.shared };
         // When the queue is closed, the sender comes back in the error and is dropped: the receiver sees it.
         drop(self.queue.send(Queued { message, answer: sender }));
-        let answered = timeout_at(deadline, async {
+        let answered = timeout_at(deadline + grace, async {
             match (&mut pending.receiver).await {
                 Ok(answer) => answer,
                 Err(_dropped_in_the_queue) => Err(self.shared.ended.wait().await.clone()),
@@ -160,12 +160,17 @@ impl<R: Response> Reopening<R> {
     }
 
     /// As [`Multiplexed::call`]. Nothing: the node does not offer the stream.
-    pub(crate) async fn call(&self, request: Encoded, deadline: Instant) -> Option<Answer<R>> {
+    pub(crate) async fn call(
+        &self,
+        request: Encoded,
+        deadline: Instant,
+        grace: Duration,
+    ) -> Option<Answer<R>> {
         if self.is_unsupported.load(Ordering::Relaxed) {
             return None;
         }
         let stream = self.stream(request.encoded_len() + ENVELOPE_BYTES);
-        let answer = stream.call(request, deadline).await;
+        let answer = stream.call(request, deadline, grace).await;
         if answer.is_ok() || !stream.is_unsupported() {
             return Some(answer);
         }

@@ -14,7 +14,7 @@ use tidemark_proto::v1::save_events_stream_response::Result as Outcome;
 use tidemark_proto::v1::{
     GetServerInfoRequest, Limits, SaveEventsRequest, SaveEventsStreamResponse, WriteResult,
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
 
 use crate::channel::{Channel, Connector, bare};
@@ -24,6 +24,7 @@ use crate::multiplexed::{self, Encoded, Reopening, no_answer};
 use crate::pin::Pin;
 use crate::read_stream::{ReadStream, SmallRead};
 use crate::retry::Failure;
+use crate::silence::unless_stalled;
 
 /// After a failure a node is left alone for this long, twice as long after each further one.
 const AVOID_FIRST: Duration = Duration::from_millis(250);
@@ -85,22 +86,29 @@ impl Node {
         self.channel.clone()
     }
 
+    pub(crate) fn has_upload(&self) -> bool {
+        self.channel.has_upload()
+    }
+
     /// The cluster that calls to this node are meant for.
     pub(crate) fn pin(&self) -> &Arc<Pin> {
         self.channel.pin()
     }
 
-    /// One attempt to save, until the deadline of the attempt.
+    /// One attempt to save, until the deadline of the attempt. The node gets that time from when the save has arrived, and
+    /// the client waits `grace` longer for the upload.
     pub(crate) async fn save(
         &self,
         save: &SaveEventsRequest,
         encoded: &Bytes,
         deadline: Instant,
+        grace: Duration,
     ) -> Result<WriteResult, Failure> {
         if encoded.len() > limits::UNCHECKED_BYTES_MAX {
             Box::pin(self.check_limits(save, deadline)).await?;
         }
-        match self.saves.call(Encoded::SaveOrPage(encoded.clone()), deadline).await {
+        let _upload = self.channel.uploading(encoded.len());
+        match self.saves.call(Encoded::SaveOrPage(encoded.clone()), deadline, grace).await {
             Some(answer) => answer,
             None => self.call(save, deadline).await,
         }
@@ -183,13 +191,13 @@ pub(crate) fn within<M>(timeout: Duration, message: M) -> Request<M> {
     request
 }
 
-/// One unary call, until the deadline of the attempt. The node is told how long it has.
+/// One unary call, until the deadline of the attempt, or longer while its response arrives. The node is told how long it has.
 pub(crate) async fn attempt<T, F>(deadline: Instant, call: impl FnOnce(Duration) -> F) -> Result<T, Failure>
 where
     F: Future<Output = Result<Response<T>, Status>>,
 {
     let timeout = deadline.saturating_duration_since(Instant::now());
-    match timeout_at(deadline, call(timeout)).await {
+    match unless_stalled(deadline, timeout, call(timeout)).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(failure_of(&status)),
         Err(_elapsed) => Err(Failure::Lost(no_answer())),

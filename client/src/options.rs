@@ -10,6 +10,8 @@ use tidemark_proto::{ApiError, Dialer};
 use crate::credentials::Credentials;
 use crate::error::Error;
 
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Options of a [`Client`](crate::Client). All durations are wall time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
@@ -24,11 +26,13 @@ pub struct Options {
     /// Timeout of one call, including retries. Default 30 s.
     pub request_timeout: Duration,
     /// Timeout of one attempt at one node; then the next node is tried. Default 10 s, the longest that a node checks
-    /// the context of one save.
+    /// the context of one save. It begins anew while a response is arriving. With the default, an attempt that sends more
+    /// than 64 KiB may take all the time of its call.
     pub attempt_timeout: Duration,
-    /// A connection that was silent for this long is probed. Default 500 ms.
+    /// A connection that was silent for this long is probed. Default 250 ms.
     pub keep_alive_interval: Duration,
-    /// The connection closes if a probe gets no answer within this time. Default 1.5 s.
+    /// The connection closes if a probe gets no answer within this time, unless a transfer still moves on it. It closes
+    /// earlier if its node has led and another node names a later leader. Default 1.75 s.
     pub keep_alive_timeout: Duration,
     /// How often the client refreshes the members and the leader while nothing fails. Default 5 s.
     pub refresh_interval: Duration,
@@ -67,9 +71,9 @@ impl Default for Options {
             discovery: Discovery::Members,
             connect_timeout: Duration::from_millis(500),
             request_timeout: Duration::from_secs(30),
-            attempt_timeout: Duration::from_secs(10),
-            keep_alive_interval: Duration::from_millis(500),
-            keep_alive_timeout: Duration::from_millis(1500),
+            attempt_timeout: ATTEMPT_TIMEOUT,
+            keep_alive_interval: Duration::from_millis(250),
+            keep_alive_timeout: Duration::from_millis(1750),
             refresh_interval: Duration::from_secs(5),
             max_in_flight: 4096,
             max_message_bytes: 32 << 20,

@@ -96,7 +96,7 @@ impl ReadStream {
             return None;
         }
         let _place = self.places.try_acquire().ok()?;
-        match self.stream.call(R::FIELD(request.encode_to_vec().into()), deadline).await? {
+        match self.stream.call(R::FIELD(request.encode_to_vec().into()), deadline, Duration::ZERO).await? {
             Ok(outcome) => Some(R::response_in(outcome)?.map_err(Failure::Refused)),
             // An older node takes only pages.
             Err(Failure::Refused(ApiError::InvalidRequest { field, .. })) if field == "read" => None,

@@ -11,7 +11,7 @@ use futures::stream::try_unfold;
 use tidemark_proto::v1::event_store_client::EventStoreClient;
 use tidemark_proto::v1::read_consistency::Level;
 use tidemark_proto::{ApiError, v1};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tonic::{Code, Streaming};
 
 use crate::client::Client;
@@ -21,6 +21,7 @@ use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
 use crate::pin::Pin;
 use crate::retry::Failure;
+use crate::silence::unless_stalled;
 use crate::types::NOTHING;
 
 /// All matching events of one boundary, in order, up to an end that is fixed when the first message arrives. Made by
@@ -194,7 +195,8 @@ impl Reader {
                 none.insert(Open { node: node.clone(), messages, resumed })
             }
         };
-        match timeout_at(until, open.messages.message()).await {
+        let patience = until.saturating_duration_since(Instant::now());
+        match unless_stalled(until, patience, open.messages.message()).await {
             Ok(Ok(Some(message))) => Ok(message),
             // The last message says that it is the last, and then nothing is received any more.
             Ok(Ok(None)) => Err(Failure::Lost(ended_early())),

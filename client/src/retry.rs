@@ -7,6 +7,8 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Code;
 
 use crate::error::Error;
+use crate::options::ATTEMPT_TIMEOUT;
+use crate::silence::UPLOAD_BYTES_MIN;
 
 /// The first pause; each further one is twice as long.
 const PAUSE_FIRST: Duration = Duration::from_millis(20);
@@ -68,7 +70,11 @@ impl Attempts {
     /// The deadline of the next attempt, capped by that of the call; none if the call has timed out.
     pub(crate) fn next_deadline(&self, attempt_timeout: Duration) -> Option<Instant> {
         let now = Instant::now();
-        (now < self.deadline).then(|| self.deadline.min(now + attempt_timeout))
+        (now < self.deadline).then(|| now + attempt_timeout.min(self.deadline - now))
+    }
+
+    pub(crate) fn deadline(&self) -> Instant {
+        self.deadline
     }
 
     pub(crate) fn is_time_left(&self) -> bool {
@@ -141,6 +147,16 @@ impl Attempts {
     /// What to tell the caller of anything that may be repeated freely when the time is up.
     pub(crate) fn out_of_time(&self) -> Error {
         Error::Unavailable { last: self.last.as_ref().map(|(error, _)| error.clone()) }
+    }
+}
+
+/// The timeout of an attempt that sends this many bytes. An upload has none, unless the application has chosen one: on a slow
+/// link, each new attempt would begin it again.
+pub(crate) fn timeout_for(bytes: usize, attempt_timeout: Duration) -> Duration {
+    if bytes > UPLOAD_BYTES_MIN && attempt_timeout == ATTEMPT_TIMEOUT {
+        Duration::MAX
+    } else {
+        attempt_timeout
     }
 }
 

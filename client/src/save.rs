@@ -16,6 +16,7 @@ pub use self::request_context::RequestContext;
 use crate::client::Client;
 use crate::error::Error;
 use crate::pin::Pin;
+use crate::retry::timeout_for;
 use crate::spans;
 use crate::types::SaveRequest;
 
@@ -154,7 +155,9 @@ impl Client {
 
         let mut attempts = self.attempts_until(deadline).perhaps_done(sent_to.is_some());
         let permit = self.admit(deadline).await;
-        while let Some(until) = attempts.next_deadline(options.attempt_timeout).filter(|_| permit.is_some()) {
+        let bytes = encoded.get_or_insert_with(|| Bytes::from(message.encode_to_vec())).len();
+        let attempt_timeout = timeout_for(bytes, options.attempt_timeout);
+        while let Some(until) = attempts.next_deadline(attempt_timeout).filter(|_| permit.is_some()) {
             let node = topology.preferred();
             if sent_to.as_ref().is_some_and(|earlier| node.pin().check_continues(earlier).is_err()) {
                 break;
@@ -164,7 +167,7 @@ impl Client {
                 ((message.traceparent, message.tracestate), encoded) = (context.into_headers(), None);
             }
             let save = encoded.get_or_insert_with(|| Bytes::from(message.encode_to_vec()));
-            let failure = match node.save(message, save, until).await {
+            let failure = match node.save(message, save, until, self.upload_grace(&node, bytes)).await {
                 Ok(written) => {
                     node.succeeded();
                     return Ok(written);

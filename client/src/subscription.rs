@@ -12,7 +12,7 @@ use futures::stream::try_unfold;
 use tidemark_proto::v1::catch_up_subscribe_to_events_response::Item;
 use tidemark_proto::v1::subscriptions_client::SubscriptionsClient;
 use tidemark_proto::{ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY, v1};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Streaming};
 
@@ -24,6 +24,7 @@ use crate::node::{Node, attempt, failure_of};
 use crate::pages::all_pages;
 use crate::pin::Pin;
 use crate::retry::{Attempts, Failure};
+use crate::silence::unless_stalled;
 
 /// The default interval between a node's heartbeats.
 const HEARTBEAT: Duration = Duration::from_secs(5);
@@ -392,7 +393,7 @@ impl Subscription {
         };
         let silence = Duration::from_millis(self.request.heartbeat_ms.into()) * SILENT_HEARTBEATS;
         let until = (open.heard_at + silence).max(Instant::now() + TAKE_TIMEOUT);
-        let message = match timeout_at(until, open.messages.message()).await {
+        let message = match unless_stalled(until, silence, open.messages.message()).await {
             Ok(Ok(Some(message))) => message,
             Ok(Ok(None)) => return Err(Failure::Lost(ended())),
             Ok(Err(status)) => return Err(failure_of(&status)),

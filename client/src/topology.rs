@@ -14,7 +14,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tidemark_proto::v1::cluster_client::ClusterClient;
 use tidemark_proto::v1::{GetClusterInfoRequest, GetClusterInfoResponse};
-use tidemark_proto::{ApiError, ClusterIdentity, LeaderHint, UnknownCause};
+use tidemark_proto::{ApiError, ClusterIdentity, LeaderHint, SILENT_LEADER_KEY, UnknownCause};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use tonic::Code;
@@ -28,6 +28,8 @@ use crate::retry::Failure;
 
 /// For one answer about the cluster.
 const INFO_TIMEOUT: Duration = Duration::from_secs(1);
+/// For the answer of a node that waits for an election.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Between two rounds of questions while no leader is known.
 const REFRESH_PAUSE: Duration = Duration::from_millis(200);
 /// More members than this are not learned: a cluster has at most a handful.
@@ -41,6 +43,15 @@ pub(crate) struct Topology {
     /// Held while the view is replaced.
     changing: Mutex<()>,
     refresh_wanted: Arc<Notify>,
+    leader: Mutex<Option<Leader>>,
+}
+
+/// The latest leader that the nodes have named.
+#[derive(Clone)]
+struct Leader {
+    node: Arc<Node>,
+    id: u64,
+    term: u64,
 }
 
 /// Never without nodes.
@@ -75,11 +86,38 @@ pub(crate) enum Refreshed {
 }
 
 impl Topology {
-    pub(crate) fn new(options: Options, identity: Option<ClusterIdentity>) -> Result<Self, Error> {
+    pub(crate) fn new(options: Options, identity: Option<ClusterIdentity>) -> Result<Arc<Self>, Error> {
         let connector = Connector::new(options)?;
         let view = ArcSwap::from_pointee(View::of_seeds(&connector, identity)?);
         let is_strict = identity.is_some();
-        Ok(Self { connector, is_strict, view, changing: Mutex::new(()), refresh_wanted: Arc::default() })
+        Ok(Arc::new_cyclic(|topology| {
+            connector.topology.get_or_init(|| topology.clone());
+            let changing = Mutex::new(());
+            Self {
+                connector,
+                is_strict,
+                view,
+                changing,
+                refresh_wanted: Arc::default(),
+                leader: Mutex::new(None),
+            }
+        }))
+    }
+
+    /// Asks another node whether the leader at `address` has a successor. Nothing if it does not lead, or is the only node.
+    pub(crate) fn is_replaced(&self, address: &str) -> Option<impl Future<Output = bool> + use<>> {
+        let leader = self.leader.lock().clone().filter(|leader| leader.node.address() == address)?;
+        let view = self.view.load();
+        let others = view.nodes.iter().filter(|node| node.address() != address);
+        let mut witness = ClusterClient::new(others.min_by_key(|node| node.is_avoided())?.channel());
+        Some(async move {
+            let asked = attempt(Instant::now() + SUCCESSOR_TIMEOUT, |timeout| {
+                let mut request = within(timeout, GetClusterInfoRequest {});
+                request.metadata_mut().insert(SILENT_LEADER_KEY, leader.id.into());
+                witness.get_cluster_info(request)
+            });
+            asked.await.is_ok_and(|info| info.term > leader.term && ![0, leader.id].contains(&info.leader_id))
+        })
     }
 
     pub(crate) fn preferred(&self) -> Arc<Node> {
@@ -338,6 +376,9 @@ impl Topology {
         }
         // 0 stands for none.
         let leader = (newest.leader_id != 0).then(|| members.get(&newest.leader_id)).flatten();
+        if let Some(node) = leader.cloned() {
+            *self.leader.lock() = Some(Leader { node, id: newest.leader_id, term: newest.term });
+        }
         let leader = leader.filter(|leader| !leader.is_avoided()).cloned();
         let mut nodes: Vec<_> = members.into_values().collect();
         for node in &view.seeds {

@@ -52,7 +52,16 @@ func (a *attempts) unary(ctx context.Context, c call, request, response proto.Me
 	if err != nil {
 		return err
 	}
+	a.allowFor(proto.Size(encoded))
 	return a.repeat(ctx, func(ctx context.Context, n *node) error { return n.unary(ctx, c, encoded, response) })
+}
+
+// allowFor gives an upload all the time of its call, unless the application has chosen the timeout of attempts. On a slow
+// link, each new attempt would begin it again.
+func (a *attempts) allowFor(requestBytes int) {
+	if requestBytes > minUploadBytes && a.attemptTimeout == defaultAttemptTimeout {
+		a.attemptTimeout = time.Until(a.deadline)
+	}
 }
 
 // repeat tries one node after the other.

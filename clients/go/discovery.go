@@ -3,6 +3,7 @@ package tidemark
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,8 @@ import (
 
 const (
 	probeTimeout = time.Second
+	// For the response of a node that waits for an election.
+	successorTimeout = 1500 * time.Millisecond
 	// However many calls fail, the nodes are asked at most this often.
 	refreshPause = 200 * time.Millisecond
 )
@@ -34,6 +37,24 @@ func ask(ctx context.Context, n *node) probe {
 		f = broken(notSent, err.Error())
 	}
 	return probe{n, info, f}
+}
+
+// isReplaced reports whether the node at this address has led, and another node names a later leader.
+func (t *topology) isReplaced(ctx context.Context, address string) bool {
+	t.mu.Lock()
+	leader := t.leader
+	others := slices.DeleteFunc(slices.Clone(t.nodes), func(n *node) bool { return n.address == address })
+	t.mu.Unlock()
+	if leader.address != address || len(others) == 0 {
+		return false
+	}
+	witness := others[max(slices.IndexFunc(others, func(n *node) bool { return !n.isAvoided() }), 0)]
+	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
+	defer cancel()
+	question := call{method: v1.Cluster_GetClusterInfo_FullMethodName, headers: []string{"tidemark-silent-leader", strconv.FormatUint(leader.id, 10)}}
+	var info v1.GetClusterInfoResponse
+	err := witness.unary(ctx, question, &v1.GetClusterInfoRequest{}, &info)
+	return err == nil && info.Term > leader.term && info.LeaderId != 0 && info.LeaderId != leader.id
 }
 
 // keepFresh runs until the client is closed. Without discovery it only looks for a move to another cluster.

@@ -3,6 +3,7 @@ package tidemark
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -24,6 +25,8 @@ const windowBytes = 1 << 20
 
 // A link is one connection to a node. It never reconnects, so what its handshake has shown stays true.
 type link struct {
+	// name stands for the link in a probe.
+	name       string
 	conn       *grpc.ClientConn
 	tls        *tls.Config
 	hasDialed  atomic.Bool
@@ -31,12 +34,14 @@ type link struct {
 	maxStreams atomic.Uint32
 	// heard counts the messages that the node has sent.
 	heard atomic.Uint64
+	// received counts its bytes.
+	received atomic.Int64
 
 	linkState
 }
 
 func newLink(e endpoint, maxMessageBytes int) (*link, error) {
-	l := &link{tls: e.tls.current()}
+	l := &link{name: rand.Text(), tls: e.tls.current()}
 	l.maxStreams.Store(math.MaxUint32)
 	security := insecure.NewCredentials()
 	if l.tls != nil {
@@ -138,5 +143,7 @@ func (c *settingsConn) Read(p []byte) (int, error) {
 		}
 		c.reader = io.MultiReader(&first, c.Conn)
 	}
-	return c.reader.Read(p)
+	n, err := c.reader.Read(p)
+	c.link.received.Add(int64(n))
+	return n, err
 }

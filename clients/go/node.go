@@ -96,6 +96,7 @@ func (n *node) unary(ctx context.Context, c call, request, response proto.Messag
 		return err
 	}
 	defer n.release(r.link)
+	defer n.uploading(proto.Size(request))()
 	return r.link.invoke(r.outgoing(ctx, c.headers...), c.method, request, response, c.options...)
 }
 

@@ -12,6 +12,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
+const defaultAttemptTimeout = 10 * time.Second
+
 // Options say how a client reaches its cluster. A zero field means its default.
 type Options struct {
 	// Addresses are the host:port of one or more members. The default is 127.0.0.1:7400.
@@ -30,7 +32,8 @@ type Options struct {
 
 	// RequestTimeout bounds one call with all its attempts. The default is 30 s.
 	RequestTimeout time.Duration
-	// AttemptTimeout bounds one attempt at one node. The default is 10 s.
+	// AttemptTimeout bounds one attempt at one node. The default is 10 s, and all the time of the call for a request
+	// above 64 KiB.
 	AttemptTimeout time.Duration
 	// ConnectTimeout is how long a call waits for a connection before it turns to another node. The default is 500 ms.
 	ConnectTimeout time.Duration
@@ -81,7 +84,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	err := cmp.Or(
 		setDefault("RequestTimeout", &o.RequestTimeout, 30*time.Second),
-		setDefault("AttemptTimeout", &o.AttemptTimeout, 10*time.Second),
+		setDefault("AttemptTimeout", &o.AttemptTimeout, defaultAttemptTimeout),
 		setDefault("ConnectTimeout", &o.ConnectTimeout, 500*time.Millisecond),
 		setDefault("RefreshInterval", &o.RefreshInterval, 5*time.Second),
 		setDefault("MaxInFlight", &o.MaxInFlight, 4096),

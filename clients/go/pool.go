@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/metadata"
@@ -24,6 +25,8 @@ const (
 type pool struct {
 	endpoint
 	client *Client
+	// uploads counts the attempts that have one.
+	uploads atomic.Int64
 
 	mu        sync.Mutex
 	links     []*link
@@ -58,6 +61,7 @@ type route struct {
 // outgoing replaces the metadata of ctx, which is meant for the application's other servers.
 func (r route) outgoing(ctx context.Context, headers ...string) context.Context {
 	md := metadata.Pairs(headers...)
+	md.Set("tidemark-link", r.link.name)
 	if r.authorization != "" {
 		md.Set("authorization", r.authorization)
 	}

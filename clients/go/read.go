@@ -43,6 +43,7 @@ type readSettings struct {
 	isDescending    bool
 	consistency     Consistency
 	contextPosition *Position
+	nodeID          *uint64
 }
 
 type readOption func(*readSettings)
@@ -74,6 +75,12 @@ func Descending() ReadOption {
 // ascending read of all matches, observe it with [Query.LatestAt].
 func ContextPosition(target *Position) ReadOption {
 	return readOption(func(s *readSettings) { s.contextPosition = target })
+}
+
+// NodeID stores the id of the node whose state the read shows in target, after the last event. With [Local] that is the
+// leader, unless [Options.DisableDiscovery] is set.
+func NodeID(target *uint64) ReadOption {
+	return readOption(func(s *readSettings) { s.nodeID = target })
 }
 
 func (s readSettings) request(boundary string, query Query) (_ *v1.ReadEventsRequest, err error) {
@@ -118,7 +125,8 @@ func (c *Client) Read(ctx context.Context, boundary string, query Query, options
 			return
 		}
 		largest := Nothing
-		for event, err := range (&reader{client: c, request: request, bond: &bond{}}).events(ctx) {
+		r := &reader{client: c, request: request, bond: &bond{}}
+		for event, err := range r.events(ctx) {
 			if !yield(event, err) || err != nil {
 				return
 			}
@@ -128,6 +136,9 @@ func (c *Client) Read(ctx context.Context, boundary string, query Query, options
 		}
 		if settings.contextPosition != nil {
 			*settings.contextPosition = largest
+		}
+		if settings.nodeID != nil {
+			*settings.nodeID = r.firstView.GetNodeId()
 		}
 	}
 }

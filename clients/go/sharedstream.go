@@ -110,6 +110,7 @@ func timeoutOf(ctx context.Context) uint32 {
 
 func (n *node) share(ctx context.Context, b *bond, slot *streamSlot, request proto.Message, id *uint64) (sharedResponse, error) {
 	p := pendingRequest{slot, request, id, proto.Size(request) + envelopeBytes, make(chan sharedResult, 1)}
+	defer n.uploading(p.bytes)()
 	s, err := n.addToOpenStream(ctx, b, p)
 	if s == nil && err == nil {
 		s, err = n.addToNewStream(ctx, b, p)

@@ -2,6 +2,7 @@ package tidemark
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -11,6 +12,9 @@ import (
 
 // A stream that has stayed open for this long has worked, even if it had nothing to say.
 const workedAfter = time.Second
+
+// More than the responses to pings take during the timeout of a message.
+const minArrivingBytes = 16 << 10
 
 var (
 	serverStreaming = &grpc.StreamDesc{ServerStreams: true}
@@ -73,9 +77,41 @@ func (s *stream) expireAfter(timeout time.Duration) *time.Timer {
 	return time.AfterFunc(timeout, func() { s.cancel(noResponse(lost)) })
 }
 
+// expireUnlessArriving grants the timeout anew while a message may be arriving. gRPC hides which stream the bytes of a
+// link are for, so that ends after as many bytes as the largest message has.
+func (s *stream) expireUnlessArriving(timeout time.Duration) (stop func()) {
+	var mu sync.Mutex
+	var timer *time.Timer
+	isStopped := false
+	first := s.link.received.Load()
+	seen := first
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(timeout, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		received := s.link.received.Load()
+		isArriving := received-seen >= minArrivingBytes && received-first < int64(s.node.client.options.MaxMessageBytes)
+		seen = received
+		switch {
+		case isStopped:
+		case isArriving:
+			timer.Reset(timeout)
+		default:
+			s.cancel(noResponse(lost))
+		}
+	})
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		isStopped = true
+		timer.Stop()
+	}
+}
+
 // receive ends the stream if no message arrives in time.
 func (s *stream) receive(message proto.Message, timeout time.Duration) error {
-	defer s.expireAfter(timeout).Stop()
+	defer s.expireUnlessArriving(timeout)()
 	if f := s.next(message); f != nil {
 		return f
 	}

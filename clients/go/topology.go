@@ -28,6 +28,13 @@ type topology struct {
 	retired []*node // Former members, whose streams may still be open.
 	// neighbours are the seeds that led to another cluster while the pinned one was responding.
 	neighbours map[*node]bool
+	leader     leadership
+}
+
+// A leadership is the latest one that the nodes have named.
+type leadership struct {
+	address  string
+	id, term uint64
 }
 
 func newTopology(client *Client, seeds []endpoint) *topology {
@@ -108,7 +115,11 @@ func (t *topology) adopt(responses []probe) bool {
 		t.retired[0].close()
 	}
 
-	if leader := members[newest.LeaderId]; leader != nil && !leader.isAvoided() {
+	leader := members[newest.LeaderId]
+	if leader != nil {
+		t.leader = leadership{leader.address, newest.LeaderId, newest.Term}
+	}
+	if leader != nil && !leader.isAvoided() {
 		t.prefer(leader)
 		return true
 	}

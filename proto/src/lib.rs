@@ -109,6 +109,22 @@ pub const PREVIOUS_EPOCH_KEY: &str = "tidemark-previous-epoch";
 #[cfg(feature = "grpc")]
 pub const CLUSTER_IDENTITY_KEY: &str = "tidemark-cluster-identity";
 
+/// The key of the gRPC metadata with which a client names the connection of a call, for [`PROBE_KEY`].
+#[cfg(feature = "grpc")]
+pub const LINK_KEY: &str = "tidemark-link";
+
+/// The key of the gRPC metadata with which a `Ping` asks whether a large request is arriving on the connection of this name.
+#[cfg(feature = "grpc")]
+pub const PROBE_KEY: &str = "tidemark-probe";
+
+/// The payload of the response to such a `Ping` if one is.
+#[cfg(feature = "grpc")]
+pub const PROBE_MOVING: &[u8] = b"moving";
+
+/// The key of the gRPC metadata with which `GetClusterInfo` waits for a leader other than the member with this id.
+#[cfg(feature = "grpc")]
+pub const SILENT_LEADER_KEY: &str = "tidemark-silent-leader";
+
 /// Whether an event with this `content_type` has JSON as data. Case and parameters do not matter (RFC 9110, section 8.3.1), and
 /// JSON defines none (RFC 8259, section 11).
 pub fn is_json(content_type: &str) -> bool {

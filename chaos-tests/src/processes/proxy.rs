@@ -27,6 +27,8 @@ const CHUNKS: usize = 4_096;
 pub(super) enum Way {
     /// Everything, with this delay in each direction.
     Open(Duration),
+    /// Everything, at this many bytes per second for each connection and direction. The rest waits in a deep buffer.
+    Slow(u32),
     /// What callers send. The answers wait.
     Muted,
     /// Nothing, and callers do not notice: what they send waits.
@@ -44,6 +46,8 @@ pub(super) struct Proxy {
     way: watch::Sender<Way>,
     /// Changes when all connections must end.
     resets: watch::Sender<()>,
+    /// Changes when all connections must stand still for good.
+    forgettings: watch::Sender<()>,
     accepting: Option<JoinHandle<()>>,
     /// Keeps the port while the proxy does not listen.
     reserved: Option<TcpSocket>,
@@ -57,7 +61,9 @@ impl Proxy {
     pub(super) fn start_at(address: SocketAddr, target: String, way: Way) -> io::Result<Self> {
         let (socket, target) = (bind(address)?, watch::Sender::new(target));
         let (address, way, resets) = (socket.local_addr()?, watch::Sender::new(way), watch::Sender::new(()));
-        let mut proxy = Self { address, target, way, resets, accepting: None, reserved: Some(socket) };
+        let forgettings = watch::Sender::new(());
+        let mut proxy =
+            Self { address, target, way, resets, forgettings, accepting: None, reserved: Some(socket) };
         proxy.listen().map(|()| proxy)
     }
 
@@ -70,6 +76,7 @@ impl Proxy {
                 self.target.subscribe(),
                 self.way.subscribe(),
                 self.resets.clone(),
+                self.forgettings.clone(),
             )));
         }
         Ok(())
@@ -94,6 +101,11 @@ impl Proxy {
     pub(super) fn reset(&self, way: Way) {
         self.resets.send_replace(());
         self.set(way);
+    }
+
+    /// Passes nothing more on the present connections, and keeps them open, like a firewall that has forgotten them.
+    pub(super) fn forget(&self) {
+        self.forgettings.send_replace(());
     }
 
     /// Leads to `target` from now on. If that is another server, all connections end.
@@ -125,12 +137,14 @@ async fn accept(
     target: watch::Receiver<String>,
     way: watch::Receiver<Way>,
     resets: watch::Sender<()>,
+    forgettings: watch::Sender<()>,
 ) {
     while let Ok((near, caller)) = listener.accept().await {
         if *way.borrow() == Way::Cut {
             continue;
         }
         let (target, mut way, mut reset) = (target.borrow().clone(), way.clone(), resets.subscribe());
+        let mut forgotten = forgettings.subscribe();
         tokio::spawn(async move {
             let Ok(far) = TcpStream::connect(target).await else { return };
             // Small messages would wait for acknowledgements otherwise.
@@ -143,16 +157,21 @@ async fn accept(
                     known = known.filter(|(of, _)| *of == pid);
                     !known.get_or_insert_with(|| (pid, has_socket(pid, caller.port()))).1
                 }
-                Way::Open(_) | Way::Muted | Way::Cut => true,
+                Way::Open(_) | Way::Slow(_) | Way::Muted | Way::Cut => true,
             });
             let back = pass(far_in, near_out, way.clone(), |way| *way != Way::Muted);
+            // Pinned here, so that they keep their sockets when they are polled no more.
+            tokio::pin!(there, back);
             tokio::select! {
                 biased;
-                _ = reset.changed() => {}
-                () = there => {}
-                () = back => {}
-                _ = way.wait_for(|way| *way == Way::Cut) => {}
+                _ = reset.changed() => return,
+                _ = forgotten.changed() => {}
+                () = &mut there => return,
+                () = &mut back => return,
+                _ = way.wait_for(|way| *way == Way::Cut) => return,
             }
+            // An error means that the proxy has ended.
+            let _ = reset.changed().await;
         });
     }
 }
@@ -178,13 +197,19 @@ async fn pass(
     let (sender, mut waiting) = mpsc::channel::<(Instant, Vec<u8>)>(CHUNKS);
     let reading = async {
         let mut buffer = vec![0; CHUNK_BYTES];
+        let mut last_due = Instant::now();
         while let Ok(count @ 1..) = from.read(&mut buffer).await {
             let delay = match *way.borrow() {
                 Way::Open(delay) => delay,
+                Way::Slow(bytes_per_second) => {
+                    let queued = last_due.saturating_duration_since(Instant::now());
+                    queued + Duration::from_secs(count as u64) / bytes_per_second
+                }
                 Way::Muted | Way::Swallowing | Way::Barring(_) => Duration::ZERO,
                 Way::Cut => return,
             };
-            if sender.send((Instant::now() + delay, buffer[..count].to_vec())).await.is_err() {
+            last_due = Instant::now() + delay;
+            if sender.send((last_due, buffer[..count].to_vec())).await.is_err() {
                 return;
             }
         }

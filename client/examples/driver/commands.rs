@@ -289,7 +289,10 @@ async fn read(client: Client, boundary: String, call: request::Read) -> Answer {
             sleep(Duration::from_millis(call.pause_ms)).await;
         }
     }
-    Ok(json!({"events": events, "context_position": shown::position(reader.context_position())}))
+    let node_id = reader.read_state().map(|view| view.node_id.to_string());
+    Ok(
+        json!({"events": events, "context_position": shown::position(reader.context_position()), "node_id": node_id}),
+    )
 }
 
 fn verdict(reply: &Value) -> Result<(), NotDone> {

@@ -132,7 +132,7 @@ class Driver:
                 events.append(shown_event(event))
                 if len(events) == 1:
                     await asyncio.sleep(command.get("pause_ms", 0) / 1000)
-            return {"events": events, "context_position": str(reader.context_position)}
+            return {"events": events, "context_position": str(reader.context_position), "node_id": str(reader.node_id)}
 
     async def do_decide(self, command: Json) -> Json:
         async def decide(context: tm.DecisionContext) -> list[tm.NewEvent]:

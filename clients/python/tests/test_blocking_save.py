@@ -119,6 +119,20 @@ def test_a_silent_node_is_left_long_before_the_attempt_times_out(node):
         assert (client.current_address, are_direct(node)) == (other.address, [True])
 
 
+def test_a_silent_leader_is_left_when_another_node_names_a_later_one(node, monkeypatch):
+    monkeypatch.setattr(_blocking_link, "PING_TIMEOUT", 600)
+    with mock_in_a_thread() as other:
+        for member in node, other:
+            member.become("a" * 32, [node, other])
+        with Client(Options(node.address, refresh_interval=600)) as client:
+            wait_until(lambda: client.save("b", PAID) and are_direct(node)[-1])
+            node.script["Ping"][:] = node.script["SaveEvents"][:] = [SILENT]
+            other.become("a" * 32, [node, other], leader=2)
+            other.script["GetClusterInfo"][0].term = 1
+            assert client.save("b", PAID, timeout=8).write_id == "w"
+    assert "1" in [headers.get("tidemark-silent-leader") for headers in other.headers["GetClusterInfo"]]
+
+
 def test_a_slow_node_that_answers_pings_is_kept_even_if_it_refuses_them(node):
     with busy_client(node) as client, pytest.raises(tm.OutcomeUnknownError):
         node.script["SaveEvents"][:] = [SILENT]
@@ -222,7 +236,7 @@ def test_an_interrupt_that_leaves_a_lock_of_grpc_held_disturbs_no_other_thread(n
 
 
 def test_a_closed_link_sends_nothing(node):
-    link = _blocking_link.BlockingLink(node.address, grpc.insecure_channel(node.address), None, Pin(""))
+    link = _blocking_link.BlockingLink(node.address, grpc.insecure_channel(node.address), None, Pin(""), lambda: False)
     wait_until(lambda: link._is_ready)
     link.close()
     # As a thread sees it that has looked just before.

@@ -136,7 +136,7 @@ const commands: Record<string, (command: Command, signal: AbortSignal) => Promis
     for await (const event of reader) {
       if (events.push(shownEvent(event)) === 1 && pauseMs) await sleep(pauseMs, undefined, { signal });
     }
-    return { events, context_position: reader.contextPosition };
+    return { events, context_position: reader.contextPosition, node_id: String(reader.nodeId) };
   },
 
   async decide(

@@ -6,10 +6,11 @@ import { type ApiError, ClosedError, UnavailableError } from "./errors.js";
 import { States } from "./facts/states.js";
 import { type Failure, failureOf } from "./failure.js";
 import type { Bond } from "./identity.js";
-import { type CallOptions, positive, type Settings } from "./options.js";
+import { ATTEMPT_TIMEOUT_MS, type CallOptions, positive, type Settings } from "./options.js";
 import { Topology } from "./topology.js";
 import { Connector } from "./transport/connector.js";
 import { type Attempt, encode, type Node } from "./transport/node.js";
+import { UPLOAD_BYTES_MIN } from "./transport/pool.js";
 import type { Headers } from "./transport/wire.js";
 import { backoff, flushed, now, sleep, within } from "./waiting.js";
 
@@ -105,7 +106,16 @@ export class Attempts {
     headers?: Headers,
   ): Promise<MessageShape<O>> {
     const encoded = encode(method.input, request);
+    this.allowFor(encoded);
     return this.repeat((node, attempt) => node.unary(method, encoded, { ...attempt, headers }));
+  }
+
+  /**
+   * Gives an upload all the time of its call, unless the application has chosen the timeout of attempts. On a slow
+   * link, each new attempt would begin it again.
+   */
+  allowFor(request: Uint8Array): void {
+    this.isLong ||= request.length > UPLOAD_BYTES_MIN && this.cluster.settings.attemptTimeoutMs === ATTEMPT_TIMEOUT_MS;
   }
 
   /** Tries one node after the other. */

@@ -3,6 +3,8 @@
 import { Credentials } from "./credentials.js";
 import { checkNames } from "./slips.js";
 
+export const ATTEMPT_TIMEOUT_MS = 10_000;
+
 export const DEFAULT_ADDRESS = "127.0.0.1:7400";
 
 /** Timers take 32 bits. */
@@ -37,7 +39,7 @@ export interface Options {
   discovery?: boolean;
   /** For one call with all its attempts. Default 30 s. */
   requestTimeoutMs?: number;
-  /** For one attempt at one node. Default 10 s. */
+  /** For one attempt at one node. Default 10 s, and all the time of the call for a request above 64 KiB. */
   attemptTimeoutMs?: number;
   /** How long a call waits for a connection before it turns to another node. Default 500 ms. */
   connectTimeoutMs?: number;
@@ -97,7 +99,7 @@ export function settingsOf(target: Target): Settings {
     addresses: options.addresses ?? DEFAULT_ADDRESS,
     discovery: options.discovery ?? true,
     requestTimeoutMs: positive("requestTimeoutMs", options.requestTimeoutMs ?? 30_000),
-    attemptTimeoutMs: positive("attemptTimeoutMs", options.attemptTimeoutMs ?? 10_000),
+    attemptTimeoutMs: positive("attemptTimeoutMs", options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS),
     connectTimeoutMs: positive("connectTimeoutMs", options.connectTimeoutMs ?? 500),
     refreshIntervalMs: positive("refreshIntervalMs", options.refreshIntervalMs ?? 5_000),
     maxInFlight: positive("maxInFlight", options.maxInFlight ?? 4096),

@@ -69,6 +69,11 @@ export class Reader implements AsyncIterable<Event> {
     throw new Error("the context position is known only after the last event was read");
   }
 
+  /** The node whose state the read shows, once it has answered. With `discovery`, a local read goes to the leader. */
+  get nodeId(): bigint | undefined {
+    return this.firstView?.nodeId;
+  }
+
   /** @internal What the first node has seen. */
   get view(): v1.ReadState | undefined {
     return this.firstView;

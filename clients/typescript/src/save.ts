@@ -111,6 +111,7 @@ export class Saver {
     let hasRoom = false;
     try {
       attempts = new Attempts(this.cluster, options, bond, isRetry);
+      attempts.allowFor(encoded);
       if (this.inFlight < this.cluster.settings.maxInFlight) this.inFlight++;
       else await this.waitForRoom(attempts.deadline, options.signal);
       hasRoom = true;

@@ -9,10 +9,12 @@ import { foreignIdentity, identityIn } from "./identity.js";
 import { debug } from "./log.js";
 import type { Connector } from "./transport/connector.js";
 import { Node } from "./transport/node.js";
-import type * as v1 from "./v1/index.js";
+import * as v1 from "./v1/index.js";
 import { doze, now } from "./waiting.js";
 
 const INFO_TIMEOUT_MS = 1000;
+/** For the answer of a node that waits for an election. */
+const SUCCESSOR_TIMEOUT_MS = 1500;
 /** However many calls fail, the nodes are asked at most this often. */
 const REFRESH_PAUSE_MS = 200;
 const NODES_MAX = 64;
@@ -28,6 +30,8 @@ export class Topology {
   private retired: Node[] = [];
   /** Those that led to another cluster while the pinned one was answering. */
   private readonly neighbours = new WeakSet<Node>();
+  /** The latest leader that the nodes have named. */
+  private leader: { address: string; id: bigint; term: bigint } | undefined;
   private isSettled = false;
   private isCheckingForMove = false;
   private refreshWanted = new AbortController();
@@ -41,6 +45,7 @@ export class Topology {
     this.seeds = [first, ...others];
     this.nodes = [...this.seeds];
     this.preferred = first;
+    connector.isReplaced = (address, signal) => this.isReplaced(address, signal);
   }
 
   learnFrom(node: Node, failure: Failure): void {
@@ -112,6 +117,20 @@ export class Topology {
     for (const node of [...this.nodes, ...this.retired]) node.pool.close();
   }
 
+  /** Whether the node at this address has led, and another node names a later leader. */
+  private async isReplaced(address: string, signal: AbortSignal): Promise<boolean> {
+    const { leader } = this;
+    const others = this.nodes.filter((node) => node.address !== address);
+    const witness = others.find((node) => !node.isAvoided()) ?? others[0];
+    if (leader?.address !== address || !witness) return false;
+    const headers = { "tidemark-silent-leader": String(leader.id) };
+    const attempt = { deadline: now() + SUCCESSOR_TIMEOUT_MS, signal, headers };
+    const info = await witness
+      .unary(v1.Cluster.method.getClusterInfo, new Uint8Array(), attempt)
+      .catch(() => undefined);
+    return info !== undefined && info.term > leader.term && info.leaderId !== 0n && info.leaderId !== leader.id;
+  }
+
   /** After a round in which no node of the pinned cluster has answered. */
   private moveIfReplaced(foreign: Map<Node, ApiError>): boolean {
     const { identity } = this.connector;
@@ -170,6 +189,7 @@ export class Topology {
     this.nodes = nodes;
     while (this.retired.length > NODES_MAX) this.retired.shift()?.pool.close();
     const leader = members.get(newest.leaderId);
+    if (leader) this.leader = { address: leader.address, id: newest.leaderId, term: newest.term };
     const isFound = leader !== undefined && !leader.isAvoided();
     if (isFound) this.prefer(leader);
     else if (!nodes.includes(this.preferred)) this.prefer(nodes[0] ?? this.seeds[0]);

@@ -8,6 +8,7 @@ mod boxed_methods;
 mod multiplexed;
 #[cfg(feature = "orisun")]
 mod orisun;
+mod probes;
 mod read_stream;
 mod save_stream;
 mod services;

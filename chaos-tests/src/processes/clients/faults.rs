@@ -19,6 +19,8 @@ use crate::processes::{
 /// Short, so that another node soon takes over the duties of one that has died.
 const LEASES: [&str; 2] = ["--leases-duration-ms=2000", "--leases-renew-ms=500"];
 
+const SLOW_BYTES_PER_SECOND: u32 = 100_000;
+
 const OPEN: Way = Way::Open(Duration::ZERO);
 
 pub(super) struct Stage {
@@ -96,6 +98,8 @@ impl Stage {
                 }
                 "mute" => self.proxies[&id].set(Way::Muted),
                 "swallow" => self.proxies[&id].set(Way::Swallowing),
+                "slow" => self.proxies[&id].set(Way::Slow(SLOW_BYTES_PER_SECOND)),
+                "forget" => self.proxies[&id].forget(),
                 "stray" => {
                     self.proxies[&id].lead_to(self.bystanders.other_address());
                     self.proxies[&id].set(OPEN);

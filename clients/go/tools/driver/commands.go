@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"tidemark"
@@ -122,7 +123,8 @@ func (d *driver) save(ctx context.Context, l line) (object, error) {
 
 func (d *driver) read(ctx context.Context, l line) (object, error) {
 	var position tidemark.Position
-	options := []tidemark.ReadOption{l.Consistency.Consistency, tidemark.ContextPosition(&position)}
+	var nodeID uint64
+	options := []tidemark.ReadOption{l.Consistency.Consistency, tidemark.ContextPosition(&position), tidemark.NodeID(&nodeID)}
 	if l.From != nil {
 		options = append(options, tidemark.From(*l.From))
 	}
@@ -144,7 +146,7 @@ func (d *driver) read(ctx context.Context, l line) (object, error) {
 			}
 		}
 	}
-	return object{"events": shownEvents(events), "context_position": position}, nil
+	return object{"events": shownEvents(events), "context_position": position, "node_id": strconv.FormatUint(nodeID, 10)}, nil
 }
 
 func (d *driver) decide(ctx context.Context, l line) (object, error) {

@@ -1,6 +1,7 @@
 """A second channel to a node, on which threads save without the event loop."""
 
 import threading
+from collections.abc import Callable
 from time import monotonic
 from typing import TypeAlias
 
@@ -10,7 +11,7 @@ from tidemark_client import _fork, v1
 from tidemark_client._credentials import Authorizer, Metadata
 from tidemark_client._failure import Failure, Move, Outcome
 from tidemark_client._identity import SERVER_INFO, Pin, identity_in
-from tidemark_client._link import HANDSHAKE_TIMEOUT, PING, PING_TIMEOUT, SILENCE_MAX, was_busy
+from tidemark_client._link import HANDSHAKE_TIMEOUT, PING, PING_TIMEOUT, SILENCE_MAX, SUSPICION, was_busy
 from tidemark_client._save import SAVE
 from tidemark_client._tasks import logger
 
@@ -33,7 +34,16 @@ class BlockingLink:
     looks at the open saves.
     """
 
-    def __init__(self, address: str, channel: grpc.Channel, authorizer: Authorizer | None, pin: Pin) -> None:
+    def __init__(
+        self,
+        address: str,
+        channel: grpc.Channel,
+        authorizer: Authorizer | None,
+        pin: Pin,
+        is_replaced: Callable[[], bool],
+    ) -> None:
+        """`is_replaced` tells whether the node has led, and another node names a later leader."""
+        self._is_replaced = is_replaced
         self.is_closed = False
         self._heard_at = monotonic()
         self.successor_at = self._heard_at + IDLE_MAX
@@ -129,15 +139,20 @@ class BlockingLink:
 
     def _is_silent(self) -> bool:
         asked_at = monotonic()
-        self._ping()
-        if self._heard_at < asked_at and was_busy(asked_at):
-            self._ping()
+        # One thread cannot wait for a ping and for another node, so the first ping is short.
+        self._ping(SUSPICION)
+        if self._heard_at < asked_at and not self._is_replaced():
+            asked_again_at = monotonic()
+            timeout = max(asked_at + PING_TIMEOUT - asked_again_at, PING_TIMEOUT / 2)
+            self._ping(timeout)
+            if self._heard_at < asked_at and was_busy(asked_again_at, timeout):
+                self._ping(PING_TIMEOUT)
         return self._heard_at < asked_at and not self.is_closed
 
-    def _ping(self) -> None:
+    def _ping(self, timeout: float) -> None:
         self._is_still_ready()
         try:
-            self._ask(PING, PING_TIMEOUT)
+            self._ask(PING, timeout)
         except Failure as failure:
             # A connection that is full tells nothing about its node. Each save has a time limit.
             if failure.outcome is Outcome.NO_ROOM:

@@ -6,6 +6,8 @@ wrong, the caller's thread makes the first attempt. `Saver` makes all others.
 
 import math
 import threading
+from concurrent.futures import CancelledError
+from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING, TypeAlias
 
@@ -103,12 +105,20 @@ class BlockingSaver:
                 raise self._saver.unknown(save, node.pin.identity) from error
             raise
 
+    def _is_replaced(self, node: Node) -> bool:
+        try:
+            return self._loop.run(self._cluster.topology.is_replaced(node.address))
+        except (ClosedError, CancelledError):
+            return False
+
     def _open_if_busy(self, key: _LinkKey, beside: Link) -> None:
         with self._changing_links:
             now, node, (last, _) = monotonic(), key[0], self._links.get(key, (None, None))
             is_busy, self._wanted_at = now < self._wanted_at + IDLE_MAX, now
             is_due = last is None or (last.is_closed and now > last.successor_at)
             if is_busy and is_due and not self._is_closed:
-                link = BlockingLink(node.address, node.blocking_channel(), self._cluster.connector.authorizer, node.pin)
+                authorizer = self._cluster.connector.authorizer
+                is_replaced = partial(self._is_replaced, node)
+                link = BlockingLink(node.address, node.blocking_channel(), authorizer, node.pin, is_replaced)
                 kept = {other: pair for other, pair in self._links.items() if not pair[0].is_closed}
                 self._links = kept | {key: (link, beside)}

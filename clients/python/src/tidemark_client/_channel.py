@@ -2,6 +2,7 @@
 
 import ipaddress
 import re
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 import grpc
@@ -36,6 +37,9 @@ class Endpoint:
 
 class Connector:
     """What all channels of a client have in common."""
+
+    is_replaced: Callable[[str], Awaitable[bool]]
+    """The topology puts its method here."""
 
     def __init__(self, options: Options) -> None:
         self.options = options

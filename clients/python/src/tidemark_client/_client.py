@@ -80,6 +80,11 @@ class Reader(_BlockingFeed[AsyncReader]):
         """The largest position of the read, or `NOTHING`. Observe it after an ascending read of all matches."""
         return self._feed.context_position
 
+    @property
+    def node_id(self) -> int | None:
+        """The node whose state the read shows, once it has answered."""
+        return self._feed.node_id
+
     def __next__(self) -> Event:
         while True:
             # Looked at first: the other thread adds the last events before it sets this.

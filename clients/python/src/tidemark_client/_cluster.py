@@ -13,8 +13,9 @@ from tidemark_client._channel import Connector
 from tidemark_client._credentials import Metadata
 from tidemark_client._errors import ApiError, ClosedError, UnavailableError
 from tidemark_client._failure import Again, Failure, Outcome, backoff
+from tidemark_client._link import UPLOAD_BYTES_MIN
 from tidemark_client._node import Node
-from tidemark_client._options import Options, check_timeout
+from tidemark_client._options import ATTEMPT_TIMEOUT, Options, check_timeout
 from tidemark_client._states import States
 from tidemark_client._stream import M
 from tidemark_client._tasks import Tasks
@@ -115,6 +116,7 @@ class Attempts:
     async def unary(self, path: str, response: type[M], request: Message, extra: Metadata = ()) -> M:
         """Calls one node after the other."""
         encoded = request.SerializeToString()
+        self.allow_for(encoded)
         while True:
             node, deadline = self._cluster.topology.preferred, self.next_deadline()
             try:
@@ -124,6 +126,14 @@ class Attempts:
             else:
                 node.succeeded()
                 return answer
+
+    def allow_for(self, request: bytes) -> None:
+        """Gives an upload all the time of its call, unless the application has chosen the timeout of attempts.
+
+        On a slow link, each new attempt would begin it again.
+        """
+        if len(request) > UPLOAD_BYTES_MIN and self._cluster.options.attempt_timeout == ATTEMPT_TIMEOUT:
+            self.is_long = True
 
     def next_deadline(self) -> float:
         """Raises if there is no next attempt."""

@@ -6,10 +6,12 @@ for the local variables in a traceback, too.
 
 import asyncio
 import contextlib
+import enum
 import math
-from collections.abc import Awaitable, Callable
+import os
+from collections.abc import Awaitable
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 import grpc
 
@@ -22,8 +24,14 @@ T = TypeVar("T")
 
 PING = "/tidemark.v1.EventStore/Ping"
 # gRPC's own keepalive notices a silent node too late.
-SILENCE_MAX = 0.5
-PING_TIMEOUT = 1.5
+SILENCE_MAX = 0.25
+PING_TIMEOUT = 1.75
+# When a ping is unanswered for this long, another node is asked who leads.
+SUSPICION = 0.2
+# A larger request is an upload: on a slow link it may hold pings up, and outlast the timeout of an attempt.
+UPLOAD_BYTES_MIN = 64 << 10
+# Pings that reach the node suggest a download, but do not prove it. So they count only this long after the last message.
+_DOWNLOAD_MAX = 60.0
 _LATENESS_MAX = 0.5
 # As long as a node waits for a handshake.
 HANDSHAKE_TIMEOUT = 5.0
@@ -33,22 +41,38 @@ _READY = grpc.ChannelConnectivity.READY
 _GIVEN_UP = "the connection was given up"
 
 
+class Pinged(enum.Enum):
+    ANSWERED = enum.auto()
+    ARRIVED = enum.auto()
+    """The node has got the ping, so the answer probably waits behind a download. gRPC does not show the bytes of that."""
+    REPLACED = enum.auto()
+    """The node has led, and another node names a later leader."""
+    SILENT = enum.auto()
+
+
+class Inquiry(Protocol):
+    """The ways to learn about the node of a silent link."""
+
+    async def ping(self, silent: "Link") -> Pinged: ...
+
+    async def is_uploading(self, silent: "Link", is_replaced: bool) -> bool:
+        """Whether the node says, over a new connection, that an upload is arriving on the silent one."""
+
+
 class Link:
-    def __init__(
-        self,
-        address: str,
-        channel: grpc.aio.Channel,
-        tasks: Tasks,
-        ping: Callable[["Link"], Awaitable[bool]],
-        is_spare: bool,
-    ) -> None:
-        """`ping` tells whether the node answers. A spare link is dropped when it is idle."""
+    def __init__(self, address: str, channel: grpc.aio.Channel, tasks: Tasks, inquiry: Inquiry, is_spare: bool) -> None:
+        """A spare link is dropped when it is idle."""
+        self.name = os.urandom(8).hex()
+        """Stands for the link in a probe."""
+        self.uploads = 0
+        self.moved_at = -math.inf
+        """When the node last said that the link works, although nothing came over it."""
         self.opened_at = self._heard_at = monotonic()
         self.is_retired = False
         """It takes no new calls, and is dropped after its last one."""
         self.capacity = math.inf
         """The calls that the other side takes at once, as far as known."""
-        self._address, self._tasks, self._ping, self._is_spare = address, tasks, ping, is_spare
+        self._address, self._tasks, self._inquiry, self._is_spare = address, tasks, inquiry, is_spare
         self._channel: grpc.aio.Channel | None = channel
         # Python 3.11 makes a system call each time it looks for the running loop.
         self._loop = asyncio.get_running_loop()
@@ -84,10 +108,15 @@ class Link:
             self._begin_watching()
 
     async def call(self, path: str, request: bytes, metadata: Metadata, deadline: float) -> bytes:
+        is_upload = len(request) > UPLOAD_BYTES_MIN
+        if is_upload:
+            metadata = (*metadata, ("tidemark-link", self.name))
         call = self._opened(self._unary(path, request, metadata, deadline))
+        self.uploads += is_upload
         try:
             answer: bytes = await self._receive(self._open[call], call)
         finally:
+            self.uploads -= is_upload
             self._open.pop(call, None)
         return answer
 
@@ -209,21 +238,32 @@ class Link:
         is_second_try = False
         while self._is_needed():
             asked_at = monotonic()
-            if not self._open or asked_at < self._heard_at + SILENCE_MAX:
+            ping_at = max(self._heard_at, self.moved_at) + SILENCE_MAX
+            if not self._open or asked_at < ping_at:
                 is_second_try = False
-                await asyncio.sleep(self._heard_at + SILENCE_MAX - asked_at if self._open else SILENCE_MAX)
-            elif await self._ping(self) or self._heard_at >= asked_at:
+                await asyncio.sleep(ping_at - asked_at if self._open else SILENCE_MAX)
+                continue
+            pinged = await self._inquiry.ping(self)
+            if pinged is Pinged.ANSWERED or self._heard_at >= asked_at:
                 self._heard_at = monotonic()
             elif was_busy(asked_at) and not is_second_try:
                 is_second_try = True
-            elif not self.is_dropped:
+            elif await self._moves(pinged):
+                self.moved_at = monotonic()
+            elif not self.is_dropped and self._heard_at < asked_at:
                 logger.debug("%s is silent: its connection is given up", self._address)
                 await self.drop()
         self._is_watched = False
         if self.is_retired or self._is_spare:
             await self.drop()
 
+    async def _moves(self, pinged: Pinged) -> bool:
+        """Whether a transfer explains the silence."""
+        if pinged is Pinged.ARRIVED and monotonic() < self._heard_at + _DOWNLOAD_MAX:
+            return True
+        return self.uploads > 0 and await self._inquiry.is_uploading(self, pinged is Pinged.REPLACED)
 
-def was_busy(asked_at: float) -> bool:
+
+def was_busy(asked_at: float, timeout: float = PING_TIMEOUT) -> bool:
     """A ping that has timed out late shows that the process was busy, and may not have read the answer."""
-    return monotonic() > asked_at + PING_TIMEOUT + _LATENESS_MAX
+    return monotonic() > asked_at + timeout + _LATENESS_MAX

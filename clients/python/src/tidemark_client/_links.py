@@ -5,6 +5,7 @@ There is one, unless the node or a proxy limits the calls of a connection.
 
 import asyncio
 import math
+import os
 from dataclasses import dataclass
 from time import monotonic
 
@@ -16,11 +17,15 @@ from tidemark_client._credentials import Metadata
 from tidemark_client._errors import ClosedError
 from tidemark_client._failure import Again, Failure, Outcome
 from tidemark_client._identity import SERVER_INFO, Pin, foreign_identity
-from tidemark_client._link import HANDSHAKE_TIMEOUT, PING, PING_TIMEOUT, Link
+from tidemark_client._link import HANDSHAKE_TIMEOUT, PING, PING_TIMEOUT, SUSPICION, Link, Pinged
 from tidemark_client._tasks import Tasks
 
 # A connection to another cluster serves further questions for this long. A new one may lead elsewhere.
 _FOREIGN_KEPT_FOR = 1.0
+# A leader that has been replaced is probably gone, so its probe gets less time than a handshake.
+_REPLACED_PROBE_TIMEOUT = 1.0
+# When a ping is unanswered for this long, the node is asked whether it has arrived.
+_MARK_PROBE_AFTER = 0.6
 
 
 @dataclass(slots=True)
@@ -78,6 +83,32 @@ class Links:
         for entry in self._entries:
             await entry.link.released()
 
+    async def ping(self, silent: Link) -> Pinged:
+        """Waits for a ping, or until another connection has told what became of the node."""
+        if self._tasks.is_closed:
+            return Pinged.SILENT
+        mark = os.urandom(8).hex()
+        ping = self._tasks.spawn(self._is_answered(silent, mark))
+        questions = {
+            ping: Pinged.ANSWERED,
+            self._tasks.spawn(self._is_replaced()): Pinged.REPLACED,
+            self._tasks.spawn(self._has_arrived(mark)): Pinged.ARRIVED,
+        }
+        try:
+            while ping in questions:
+                await asyncio.wait(questions, return_when=asyncio.FIRST_COMPLETED)
+                for ended in [question for question in questions if question.done()]:
+                    meaning = questions.pop(ended)
+                    if ended.result():
+                        return meaning
+            return Pinged.SILENT
+        finally:
+            for question in questions:
+                question.cancel()
+
+    async def is_uploading(self, silent: Link, is_replaced: bool) -> bool:
+        return await self._probe(silent.name, _REPLACED_PROBE_TIMEOUT if is_replaced else HANDSHAKE_TIMEOUT)
+
     def _next_entry(self) -> _Entry:
         if self._is_closed or self._tasks.is_closed:
             # The attempts know whether an earlier one may have been written.
@@ -90,7 +121,7 @@ class Links:
         if found := next((entry for entry in serving if entry.link.has_room()), None):
             return found
         channel = self._connector.channel(self._endpoint, tls)
-        link = Link(self._endpoint.address, channel, self._tasks, self._ping, is_spare=bool(serving))
+        link = Link(self._endpoint.address, channel, self._tasks, self, is_spare=bool(serving))
         # The others may have found less than the real limit.
         link.capacity = 2 * min((entry.link.capacity for entry in serving[-1:]), default=math.inf)
         self._entries = [*(entry for entry in self._entries if not entry.link.is_dropped), _Entry(link, tls)]
@@ -123,7 +154,31 @@ class Links:
         entry.link.keep_to_this_connection()
         return None
 
-    async def _ping(self, link: Link) -> bool:
+    async def _is_replaced(self) -> bool:
+        await asyncio.sleep(SUSPICION)
+        return await self._connector.is_replaced(self._endpoint.address)
+
+    async def _has_arrived(self, mark: str) -> bool:
+        await asyncio.sleep(_MARK_PROBE_AFTER)
+        return await self._probe(mark, PING_TIMEOUT - _MARK_PROBE_AFTER)
+
+    async def _probe(self, name: str, timeout: float) -> bool:
+        """Asks over a new connection whether something of this name arrives at the node."""
+        if self._is_closed:
+            return False
+        authorization = self._connector.authorizer.latest if self._connector.authorizer else ()
+        metadata = (*authorization, *self._pin.metadata, ("tidemark-probe", name))
+        channel = self._connector.channel(self._endpoint, self._endpoint.credentials())
+        second = Link(self._endpoint.address, channel, self._tasks, self, is_spare=False)
+        try:
+            return v1.PingResponse.FromString(await second.probe(PING, metadata, timeout)).payload == b"moving"
+        except Failure:
+            return False
+        finally:
+            del channel
+            await second.drop()
+
+    async def _is_answered(self, link: Link, mark: str) -> bool:
         """A link that cannot carry the ping has it sent over another."""
         authorization = self._connector.authorizer.latest if self._connector.authorizer else ()
         deadline, via = monotonic() + PING_TIMEOUT, link
@@ -131,7 +186,8 @@ class Links:
             try:
                 if not (via.has_room() and via.is_connected()):
                     via = await self.connect(authorization, deadline)
-                await via.probe(PING, authorization + self._pin.metadata, deadline - monotonic())
+                metadata = (*authorization, *self._pin.metadata, ("tidemark-mark", mark))
+                await via.probe(PING, metadata, deadline - monotonic())
             except Failure as failure:
                 if failure.outcome is not Outcome.NO_ROOM or monotonic() >= deadline:
                     return failure.outcome is Outcome.REFUSED and foreign_identity(failure.error) is None

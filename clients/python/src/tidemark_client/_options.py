@@ -9,6 +9,7 @@ from tidemark_client._credentials import Credentials
 from tidemark_client._identity import parse_identity
 
 DEFAULT_ADDRESS = "127.0.0.1:7400"
+ATTEMPT_TIMEOUT = 10
 # gRPC takes 32 bits for a size, and nodes take as many for milliseconds.
 _BYTES_MAX = 2**31 - 1
 _SECONDS_MAX = 2_000_000
@@ -42,8 +43,8 @@ class Options:
     """Whether to learn the other members and follow the leader."""
     request_timeout: float = 30
     """For one call with all its attempts."""
-    attempt_timeout: float = 10
-    """For one attempt at one node."""
+    attempt_timeout: float = ATTEMPT_TIMEOUT
+    """For one attempt at one node. With the default, a request above 64 KiB gets all the time of its call."""
     connect_timeout: float = 0.5
     """How long a call waits for a connection before it turns to another node."""
     refresh_interval: float = 5

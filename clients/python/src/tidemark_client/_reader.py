@@ -42,6 +42,11 @@ class AsyncReader(Feed[v1.ReadEventsResponse, Event]):
             raise RuntimeError("the context position is known only after the last event was read")
         return self._context
 
+    @property
+    def node_id(self) -> int | None:
+        """The node whose state the read shows, once it has answered. With `discovery` that is usually the leader."""
+        return None if self._first_view is None else self._first_view.node_id
+
     async def __anext__(self) -> Event:
         while self._is_empty():
             if self._is_finished:

@@ -57,6 +57,7 @@ class Saver:
         """`failed` is an attempt that the caller has made. `sent_to` is the cluster that may have the save already."""
         encoded = save.SerializeToString()
         attempts = Attempts(self._cluster, deadline)
+        attempts.allow_for(encoded)
         is_retry = attempts.may_be_written = sent_to is not None
         has_place = False
         try:

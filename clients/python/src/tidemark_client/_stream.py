@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+from time import monotonic
 from typing import Generic, TypeVar
 
 from google.protobuf.message import Message
@@ -22,12 +23,28 @@ class Stream(Generic[M]):
         self._is_open = True
 
     async def receive(self, timeout: float) -> M:
-        """The streams of the API end only after a message that says so, or with an error."""
+        """The streams of the API end only after a message that says so, or with an error.
+
+        The timeout begins anew whenever the link is found to move.
+        """
+        limit = asyncio.timeout(None)
+
+        def expire_unless_moving() -> None:
+            nonlocal timer
+            left = self._link.moved_at + timeout - monotonic()
+            if left > 0:
+                timer = self._loop.call_later(left, expire_unless_moving)
+            else:
+                limit.reschedule(self._loop.time())
+
+        timer = self._loop.call_later(timeout, expire_unless_moving)
         try:
-            async with asyncio.timeout(timeout):
+            async with limit:
                 return self._response.FromString(await self._link.read(self._call))
         except TimeoutError:
             raise Failure.no_answer(Outcome.LOST) from None
+        finally:
+            timer.cancel()
 
     async def send(self, message: Message) -> None:
         """If that fails, `receive` says why."""

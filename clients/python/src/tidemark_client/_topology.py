@@ -7,21 +7,33 @@ import asyncio
 import contextlib
 from functools import partial
 from time import monotonic
+from typing import NamedTuple
 
 import grpc
 
 from tidemark_client import v1
 from tidemark_client._channel import Connector
-from tidemark_client._errors import ApiError, local_error
+from tidemark_client._errors import ApiError, TidemarkError, local_error
 from tidemark_client._failure import Failure, Move, Outcome
 from tidemark_client._identity import Pin, foreign_identity, identity_in, other_cluster
 from tidemark_client._node import Node
 from tidemark_client._tasks import Tasks, logger
 
+_CLUSTER_INFO = "/tidemark.v1.Cluster/GetClusterInfo"
 _INFO_TIMEOUT = 1.0
+# For the answer of a node that waits for an election.
+_SUCCESSOR_TIMEOUT = 1.5
 # However many calls fail, the nodes are asked at most this often.
 _REFRESH_PAUSE = 0.2
 _NODES_MAX = 64
+
+
+class _Leadership(NamedTuple):
+    """The latest one that the nodes have named."""
+
+    address: str
+    id: int
+    term: int
 
 
 class Topology:
@@ -32,6 +44,7 @@ class Topology:
         self._retired: list[Node] = []
         self._refresh_wanted = asyncio.Event()
         self._checking: asyncio.Task[None] | None = None
+        connector.is_replaced = self.is_replaced
 
     def _begin_with(self, identity: str) -> None:
         self.pin = Pin(identity)
@@ -41,6 +54,7 @@ class Topology:
         self.preferred = self._nodes[0]
         # The seeds that led to another cluster while the pinned one was answering.
         self._neighbours: set[Node] = set()
+        self._leadership = _Leadership("", 0, 0)
         self._is_settled = False
 
     def learn_from(self, node: Node, failure: Failure) -> None:
@@ -104,6 +118,20 @@ class Topology:
             return None
         return local_error(grpc.StatusCode.UNAVAILABLE, "; ".join(lost))
 
+    async def is_replaced(self, address: str) -> bool:
+        """Whether the node at this address has led, and another node names a later leader."""
+        known = self._leadership
+        witness = min((node for node in self._nodes if node.address != address), key=Node.is_avoided, default=None)
+        if known.address != address or witness is None:
+            return False
+        silent = (("tidemark-silent-leader", str(known.id)),)
+        deadline = monotonic() + _SUCCESSOR_TIMEOUT
+        try:
+            info = await witness.unary(_CLUSTER_INFO, v1.GetClusterInfoResponse, b"", deadline, silent)
+        except (Failure, TidemarkError):
+            return False
+        return info.term > known.term and info.leader_id not in (0, known.id)
+
     async def keep_fresh(self) -> None:
         while True:
             began = monotonic()
@@ -160,6 +188,8 @@ class Topology:
             self._retired.remove(node)
             self._tasks.spawn(node.links.close())
         leader = members.get(newest.leader_id)
+        if leader is not None:
+            self._leadership = _Leadership(leader.address, newest.leader_id, newest.term)
         if leader is None or leader.is_avoided():
             self._prefer(self.preferred if self.preferred in nodes else nodes[0])
             return False
@@ -199,8 +229,7 @@ def _agreed(identities: list[str]) -> str | None:
 
 
 async def _ask(node: Node) -> v1.GetClusterInfoResponse | Failure:
-    path = "/tidemark.v1.Cluster/GetClusterInfo"
-    ask = partial(node.unary, path, v1.GetClusterInfoResponse, b"", monotonic() + _INFO_TIMEOUT)
+    ask = partial(node.unary, _CLUSTER_INFO, v1.GetClusterInfoResponse, b"", monotonic() + _INFO_TIMEOUT)
     try:
         return await node.pin.check(ask, node.is_configured)
     except Failure as failure:

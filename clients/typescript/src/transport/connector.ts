@@ -29,6 +29,8 @@ export class Connector {
   readonly identity: Identity;
   readonly discovers: boolean;
   readonly seeds: Endpoint[];
+  /** The topology puts its method here. */
+  isReplaced = async (_address: string, _signal: AbortSignal) => false;
   private readonly tls: TlsFiles | undefined;
 
   constructor(readonly settings: Settings) {

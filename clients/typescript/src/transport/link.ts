@@ -1,9 +1,10 @@
 // One connection to a node. It never reconnects, so what its handshake has shown stays true.
 
+import { randomUUID } from "node:crypto";
 import { type ClientHttp2Session, connect } from "node:http2";
 import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
-import { Failure, failureOf } from "../failure.js";
+import { Failure } from "../failure.js";
 import { debug } from "../log.js";
 import { VERSION } from "../version.js";
 import { doze, now, onAbort } from "../waiting.js";
@@ -11,8 +12,12 @@ import { dial, type Endpoint } from "./connector.js";
 import { Call, type Headers, type Listener } from "./wire.js";
 
 /** A ping of HTTP/2 would not show whether the node itself still works. */
-const SILENCE_MAX_MS = 500;
-const PING_TIMEOUT_MS = 1500;
+const SILENCE_MAX_MS = 250;
+const PING_TIMEOUT_MS = 1750;
+/** When a ping is unanswered for this long, another node is asked who leads. */
+const SUSPICION_MS = 200;
+/** Fewer bytes may be only the frames with which HTTP/2 manages itself. */
+const DOWNLOAD_BYTES_MIN = 1 << 10;
 /** A timer that is late by this much shows that the process was busy, and may not have read the answer. */
 const LATENESS_MAX_MS = 500;
 /** With the default, a page would wait after every 64 KiB. */
@@ -20,7 +25,19 @@ const WINDOW_BYTES = 1 << 20;
 /** The header `grpc-timeout` has at most eight digits. */
 const TIMEOUT_MAX = 99_999_999;
 
+/** The ways to learn about the node of a silent link. */
+export interface Inquiry {
+  /** Throws a `Failure`, like any call. */
+  ping(silent: Link, deadline: number): Promise<unknown>;
+  /** Whether the node has led, and another node names a later leader. It waits a while for an election. */
+  isReplaced(signal: AbortSignal): Promise<boolean>;
+  /** Whether the node says, over a new connection, that an upload is arriving on the silent one. */
+  isUploading(silent: Link, isReplaced: boolean): Promise<boolean>;
+}
+
 export class Link {
+  /** Stands for the link in a probe. */
+  readonly name = randomUUID();
   /** The pinned identity that the node has been found to match. */
   checkedFor: string | undefined;
   /** When the latest call began or ended. */
@@ -35,12 +52,11 @@ export class Link {
   private isWatched = false;
   private isRetired = false;
 
-  /** `ping` throws a `Failure`, like any call. */
   constructor(
     private readonly endpoint: Endpoint,
     readonly tls: SecureContext | undefined,
     private readonly messageBytesMax: number,
-    private readonly ping: (link: Link, deadline: number) => Promise<unknown>,
+    private readonly inquiry: Inquiry,
   ) {
     const fail = (error: Error) => this.drop(Failure.broken(describe(error)));
     this.socket = dial(endpoint, tls).on("error", fail).unref();
@@ -94,6 +110,7 @@ export class Link {
       "content-type": "application/grpc",
       "user-agent": `tidemark-typescript/${VERSION}`,
       te: "trailers",
+      "tidemark-link": this.name,
       ...headers,
     });
     const call: Call = new Call(stream, this.messageBytesMax, {
@@ -185,21 +202,40 @@ export class Link {
         await doze(this.heardAt + SILENCE_MAX_MS - askedAt, this.dropping.signal);
         continue;
       }
-      try {
-        await this.ping(this, askedAt + PING_TIMEOUT_MS);
-        this.heardAt = now();
-      } catch (thrown) {
-        if (failureOf(thrown).outcome === "refused") this.heardAt = now();
-      }
-      if (this.heardAt >= askedAt || this.isDropped) continue;
+      const { bytesRead } = this.socket;
+      const isHeard = () => this.heardAt >= askedAt || this.socket.bytesRead >= bytesRead + DOWNLOAD_BYTES_MIN;
+      const isReplaced = await this.pingUnlessReplaced(askedAt + PING_TIMEOUT_MS);
+      if (this.isDropped || isHeard()) continue;
       if (now() > askedAt + PING_TIMEOUT_MS + LATENESS_MAX_MS && !isSecondTry) {
         isSecondTry = true;
         continue;
       }
+      if ((await this.inquiry.isUploading(this, isReplaced)) || isHeard()) continue;
       debug("%s is silent: its connection is given up", this.endpoint.address);
       this.drop();
     }
     this.isWatched = false;
+  }
+
+  /** Waits for a ping. It ends early, with `true`, if the node is a leader that has been replaced. */
+  private pingUnlessReplaced(deadline: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      let question: AbortController | undefined;
+      const suspicion = setTimeout(async () => {
+        question = new AbortController();
+        if (await this.inquiry.isReplaced(question.signal)) resolve(true);
+      }, SUSPICION_MS).unref();
+      const end = (isAnswered: boolean) => {
+        if (isAnswered) this.heardAt = now();
+        clearTimeout(suspicion);
+        question?.abort();
+        resolve(false);
+      };
+      this.inquiry.ping(this, deadline).then(
+        () => end(true),
+        (thrown) => end(thrown instanceof Failure && thrown.outcome === "refused"),
+      );
+    });
   }
 }
 

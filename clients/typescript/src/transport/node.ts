@@ -59,10 +59,10 @@ export class Node {
     if (isLogIn && !this.endpoint.isPrivate) throw inPlainText(this.address);
     const authorization = isLogIn ? undefined : await this.authorization(attempt);
     const need = { authorization, isForAnybody: isLogIn || pathOf(method) === pathOf(v1.Access.method.getCaller) };
-    const answer = await this.pool.use(need, attempt, (link) =>
+    const answer = this.pool.use(need, attempt, (link) =>
       link.unary(pathOf(method), request, this.headers(authorization, attempt), attempt.deadline, attempt.signal),
     );
-    return fromBinary(method.output, answer);
+    return fromBinary(method.output, await this.pool.sending(request, answer));
   }
 
   clusterInfo(attempt: Attempt): Promise<v1.GetClusterInfoResponse> {
@@ -108,7 +108,8 @@ export class Node {
       this.streams.set(kind, stream);
       return stream.send(field, request, deadline, signal);
     };
-    return overOpenStream() ?? this.pool.use({ authorization }, attempt, overNewStream, overOpenStream);
+    const answer = overOpenStream() ?? this.pool.use({ authorization }, attempt, overNewStream, overOpenStream);
+    return this.pool.sending(request, answer);
   }
 
   /** Takes note if the error says that the node belongs to another cluster. */

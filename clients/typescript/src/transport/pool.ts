@@ -18,6 +18,10 @@ const HANDSHAKE_TIMEOUT_MS = 5000;
 const DIAL_PAUSE_MS = 100;
 /** A second connection without calls ends after this time, or up to twice as long. */
 const SPARE_FOR_MS = 1000;
+/** A leader that has been replaced is probably gone, so its probe gets less time than a handshake. */
+const REPLACED_PROBE_TIMEOUT_MS = 1000;
+/** A larger request is an upload: on a slow link it may hold pings up, and outlast the timeout of an attempt. */
+export const UPLOAD_BYTES_MIN = 64 << 10;
 
 export interface Need {
   authorization: string | undefined;
@@ -37,6 +41,9 @@ export class Pool {
   private readonly handshakes = new Map<Link, Handshake>();
   private down: { failure: Failure; until: number } | undefined;
   private sweeping: NodeJS.Timeout | undefined;
+  private uploads = 0;
+  /** The links that ask about uploads. */
+  private readonly probing = new Set<Link>();
   private isClosed = false;
 
   constructor(
@@ -85,6 +92,13 @@ export class Pool {
     }
   }
 
+  /** Counts a request as an upload until it is answered, if it is that large. */
+  sending<T>(request: Uint8Array, answer: Promise<T>): Promise<T> {
+    if (request.length <= UPLOAD_BYTES_MIN) return answer;
+    this.uploads++;
+    return answer.finally(() => this.uploads--);
+  }
+
   /** Calls that are under way go on, and new ones get a new connection. */
   retire(): void {
     for (const link of this.links) link.retire();
@@ -93,7 +107,7 @@ export class Pool {
   close(): void {
     this.isClosed = true;
     clearTimeout(this.sweeping);
-    for (const link of this.links) link.drop();
+    for (const link of [...this.links, ...this.probing]) link.drop();
   }
 
   private isCurrent(link: Link): boolean {
@@ -107,13 +121,19 @@ export class Pool {
     const found = this.links.find((link) => this.isCurrent(link) && (link.hasRoom || this.handshakes.has(link)));
     if (found) return found;
     if (this.down && now() < this.down.until) throw this.down.failure;
-    const { endpoint, connector } = this;
-    const link = new Link(endpoint, endpoint.tls?.context(), connector.settings.maxMessageBytes, (silent, deadline) =>
-      this.ping(silent, deadline),
-    );
+    const link = this.newLink();
     this.links = [...this.links.filter((other) => !other.isDropped), link];
     this.sweep();
     return link;
+  }
+
+  private newLink(): Link {
+    const { endpoint, connector } = this;
+    return new Link(endpoint, endpoint.tls?.context(), connector.settings.maxMessageBytes, {
+      ping: (silent, deadline) => this.ping(silent, deadline),
+      isReplaced: (signal) => connector.isReplaced(endpoint.address, signal),
+      isUploading: (silent, isReplaced) => this.isUploading(silent, isReplaced),
+    });
   }
 
   private shakeHands(link: Link, authorization: string | undefined): Handshake {
@@ -150,6 +170,23 @@ export class Pool {
       if (silent.canPing || silent.isDropped || failureOf(thrown).outcome === "refused") throw thrown;
     }
     return this.use({ authorization, patienceMs: Infinity }, { deadline }, send);
+  }
+
+  private async isUploading(silent: Link, isReplaced: boolean): Promise<boolean> {
+    if (this.uploads === 0 || this.isClosed) return false;
+    const headers = { ...this.headers(this.connector.authorizer?.latest), "tidemark-probe": silent.name };
+    const deadline = now() + (isReplaced ? REPLACED_PROBE_TIMEOUT_MS : HANDSHAKE_TIMEOUT_MS);
+    const second = this.newLink();
+    this.probing.add(second);
+    try {
+      const { payload } = fromBinary(v1.PingResponseSchema, await second.probe(PING, EMPTY, headers, deadline).answer);
+      return Buffer.from(payload).toString() === "moving";
+    } catch {
+      return false;
+    } finally {
+      this.probing.delete(second);
+      second.drop();
+    }
   }
 
   private sweep(): void {

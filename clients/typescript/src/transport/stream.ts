@@ -34,8 +34,9 @@ export class Stream<Response extends DescMessage> {
     link.watch(this.call);
   }
 
+  /** Each part of the message that arrives grants the timeout anew. */
   async receive(timeoutMs: number): Promise<MessageShape<Response>> {
-    const deadline = now() + timeoutMs;
+    let deadline = now() + timeoutMs;
     for (;;) {
       const encoded = this.arrived.shift();
       if (this.arrived.length === 0) this.call.resume();
@@ -44,7 +45,10 @@ export class Stream<Response extends DescMessage> {
       const woken = new Promise<true>((resolve) => {
         this.wake = () => resolve(true);
       });
-      if (!(await within(woken, deadline - now()))) throw Failure.noAnswer("lost");
+      if (await within(woken, deadline - now())) continue;
+      const extended = this.call.arrivedAt + timeoutMs;
+      if (extended <= deadline) throw Failure.noAnswer("lost");
+      deadline = extended;
     }
   }
 

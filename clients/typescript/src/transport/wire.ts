@@ -8,6 +8,7 @@ import { unescape as decodePercents } from "node:querystring";
 import { status } from "@grpc/grpc-js";
 import { localError } from "../errors.js";
 import { Failure } from "../failure.js";
+import { now } from "../waiting.js";
 
 export type Headers = Record<string, string | undefined>;
 
@@ -35,6 +36,8 @@ const CODE_OF_HTTP: Record<string, status> = {
 export class Call {
   /** Present once the node has accepted the call. */
   headers: IncomingHttpHeaders | undefined;
+  /** When the latest part of a message came. */
+  arrivedAt = 0;
   private isOver = false;
   private trailers: IncomingHttpHeaders | undefined;
   private chunks: Buffer[] = [];
@@ -101,6 +104,7 @@ export class Call {
 
   private take(chunk: Buffer): void {
     if (this.isOver) return;
+    this.arrivedAt = now();
     this.chunks.push(chunk);
     this.bytes += chunk.length;
     if (this.bytes < this.bytesNeeded) return;

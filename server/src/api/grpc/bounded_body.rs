@@ -17,7 +17,7 @@ use prost::Message;
 use tidemark_proto::{ApiError, v1};
 use tonic::{Status, body::Body};
 
-use super::{bounds::Bounds, skipped::SkippedSave};
+use super::{bounds::Bounds, probes::Upload, skipped::SkippedSave};
 
 /// The prefix of each gRPC message: a flag and its length.
 const PREFIX_BYTES: usize = 5;
@@ -42,6 +42,7 @@ pub(super) struct BoundedBody {
     bounds: Arc<Bounds>,
     /// Of a stream of saves.
     refusals: Option<Refusals>,
+    upload: Option<Upload>,
     /// Bytes that have arrived and are not yet examined.
     unread: Bytes,
     /// What has come of a prefix, or of a large message with its prefix.
@@ -60,11 +61,17 @@ enum State {
 }
 
 impl BoundedBody {
-    pub(super) fn new(body: Body, bounds: Arc<Bounds>, refusals: Option<Refusals>) -> Self {
+    pub(super) fn new(
+        body: Body,
+        bounds: Arc<Bounds>,
+        refusals: Option<Refusals>,
+        upload: Option<Upload>,
+    ) -> Self {
         Self {
             body,
             bounds,
             refusals,
+            upload,
             unread: Bytes::new(),
             held: Vec::new(),
             state: State::Prefix,
@@ -92,6 +99,11 @@ impl BoundedBody {
             State::Prefix | State::Holding => self.held.extend_from_slice(&piece),
             State::Skipping(save, _) => save.feed(&piece),
         }
+        if let Some(upload) = &self.upload
+            && self.is_in_large_message()
+        {
+            upload.advanced(self.left == 0);
+        }
         if self.left > 0 {
             return Ok(passed);
         }
@@ -101,6 +113,14 @@ impl BoundedBody {
             State::Prefix => self.begin_message(),
             State::Holding => self.end_message(),
             State::Skipping(save, error) => self.refuse(&save, error),
+        }
+    }
+
+    fn is_in_large_message(&self) -> bool {
+        match self.state {
+            State::Prefix | State::Passing => false,
+            State::Holding => length_in(&self.held) > SMALL_BYTES,
+            State::Skipping(..) => true,
         }
     }
 

@@ -7,12 +7,13 @@ use std::{collections::HashMap, sync::Arc};
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use prost_types::{FileDescriptorSet, field_descriptor_proto::Label};
-use tidemark_proto::ApiError;
+use tidemark_proto::{ApiError, encoded::Unary, v1};
 use tonic::{body::Body, codegen::http::Request};
 
 use super::{
     bounded_body::{BoundedBody, Refusals},
     descriptors,
+    probes::Movements,
 };
 use crate::config::limits::{GRPC_MESSAGE_BYTES, Limits};
 
@@ -22,6 +23,7 @@ const ITEM_BYTES_MIN: u64 = 7;
 /// The bounds of all methods, by their paths.
 pub(crate) struct RequestBounds {
     methods: HashMap<String, Arc<Bounds>>,
+    movements: Movements,
 }
 
 /// The bounds of the requests of one method.
@@ -74,7 +76,7 @@ impl RequestBounds {
                 );
             }
         }
-        Self { methods }
+        Self { methods, movements: Movements::default() }
     }
 
     /// The same call, with a body that lets only messages within the bounds through.
@@ -83,7 +85,13 @@ impl RequestBounds {
         let refusals = bounds
             .is_save_stream
             .then(|| request.extensions_mut().get_or_insert_default::<Refusals>().clone());
-        request.map(|body| Body::new(BoundedBody::new(body, Arc::clone(bounds), refusals)))
+        if request.uri().path() == v1::PingRequest::PATH
+            && let Some(moving) = self.movements.ping(request.headers())
+        {
+            request.extensions_mut().insert(moving);
+        }
+        let upload = self.movements.upload(request.headers());
+        request.map(|body| Body::new(BoundedBody::new(body, Arc::clone(bounds), refusals, upload)))
     }
 }
 

@@ -2,7 +2,8 @@
 
 use futures::stream::BoxStream;
 use tidemark_proto::{
-    ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY, TRACEPARENT_KEY, TRACESTATE_KEY,
+    ApiError, INCARNATION_KEY, PREVIOUS_EPOCH_KEY, PROBE_MOVING, SILENT_LEADER_KEY, TRACEPARENT_KEY,
+    TRACESTATE_KEY,
     peer::administer_request::Call,
     v1::{
         self, access_server::Access, backups_server::Backups, boundaries_server::Boundaries,
@@ -14,7 +15,7 @@ use tidemark_proto::{
 };
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Services, boxed_methods, number_in};
+use super::{Services, boxed_methods, number_in, probes};
 use crate::access::{Admitted, Guarded};
 use crate::api::visible::may_read;
 
@@ -93,11 +94,13 @@ service! {
     }
 
     async fn ping(&self, request: Request<v1::PingRequest>) -> Result<Response<v1::PingResponse>, Status> {
+        let is_moving = request.extensions().get::<probes::Moving>().is_some();
         let payload = self.admit(request).await?.request.payload;
         if payload.len() > PING_BYTES_MAX {
             let (maximum, actual) = (PING_BYTES_MAX as u64, payload.len() as u64);
             return Err(ApiError::field_too_large("payload", "the limit in bytes", maximum, actual).into());
         }
+        let payload = if is_moving { PROBE_MOVING.into() } else { payload };
         Ok(Response::new(v1::PingResponse { payload }))
     }
 
@@ -276,8 +279,12 @@ service! {
         &self,
         request: Request<v1::GetClusterInfoRequest>,
     ) -> Result<Response<v1::GetClusterInfoResponse>, Status> {
-        let Admitted { api, pass, .. } = self.admit(request).await?;
-        Ok(Response::new(api.visible_cluster(&pass).await))
+        let silent_leader = number_in(request.metadata(), SILENT_LEADER_KEY)?;
+        let Admitted { api, pass, deadline, .. } = self.admit(request).await?;
+        Ok(Response::new(match silent_leader {
+            Some(silent) => probes::successor(api, silent, deadline).await,
+            None => api.visible_cluster(&pass).await,
+        }))
     }
 
     async fn get_node_state(

@@ -46,6 +46,16 @@ final class Attempts {
     deadline = now() + calls.timeoutMs();
   }
 
+  /**
+   * Gives an upload all the time of its call, unless the application has chosen the timeout of
+   * attempts. On a slow link, each new attempt would begin it again.
+   */
+  void allowFor(int requestBytes) {
+    isLong |=
+        requestBytes > Pool.UPLOAD_BYTES_MIN
+            && cluster.settings.attemptTimeoutMs() == Options.ATTEMPT_TIMEOUT_MS;
+  }
+
   /** Tries one node after the other, until {@code result} is done. */
   <T> void repeat(
       CompletableFuture<T> result,

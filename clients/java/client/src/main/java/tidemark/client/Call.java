@@ -15,6 +15,8 @@ final class Call<Q, R> {
     void onEnd(Failure failure);
   }
 
+  private static final Metadata.Key<String> LINK = key("tidemark-link");
+
   private final Link link;
   private final ClientCall<Q, R> call;
   private final Listener<R> listener;
@@ -27,6 +29,7 @@ final class Call<Q, R> {
     this.call = call;
     this.listener = listener;
     var metadata = new Metadata();
+    metadata.put(LINK, link.name);
     headers.forEach(
         (name, value) -> {
           if (!value.isEmpty()) {
@@ -44,6 +47,11 @@ final class Call<Q, R> {
   /** A header of an accepted call; empty if it is missing. */
   String header(String name) {
     return Objects.requireNonNullElse(responseHeaders.get(key(name)), "");
+  }
+
+  /** The bytes that have arrived on its link, for any call. */
+  long receivedBytes() {
+    return link.receivedBytes();
   }
 
   /** Allows this number of further messages. */

@@ -73,6 +73,7 @@ record Calls(Cluster cluster, long timeoutMs) {
     Futures.checkInterrupt();
     var attempts = new Attempts(this, bond);
     attempts.isLong = request instanceof EraseRequest;
+    attempts.allowFor(Node.sizeOf(request));
     try {
       return Futures.await(
           loop()

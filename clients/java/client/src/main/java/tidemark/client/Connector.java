@@ -3,6 +3,8 @@ package tidemark.client;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.BiFunction;
 
 /** What all connections of one client have in common. */
 final class Connector {
@@ -15,6 +17,9 @@ final class Connector {
 
   /** Null if no address is encrypted. */
   final TlsFiles tls;
+
+  /** The topology puts its method here. */
+  BiFunction<String, CompletableFuture<?>, CompletableFuture<Boolean>> isReplaced;
 
   Connector(Settings settings) {
     Libraries.prepare();

@@ -86,6 +86,14 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
     return context;
   }
 
+  /**
+   * The id of the node whose state the read shows. It waits for the first response. With discovery,
+   * a local read goes to the leader.
+   */
+  public long nodeId() {
+    return view().getNodeId();
+  }
+
   /** Ends the read. Any thread may call it, also twice. */
   @Override
   public void close() {

@@ -15,20 +15,44 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.BiFunction;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.BooleanSupplier;
 
 /** One connection to a node. It never reconnects, so what its handshake has shown stays true. */
 final class Link {
   /** A ping of HTTP/2 would not show whether the node itself still works. */
-  private static final long SILENCE_MAX_MS = 500;
+  private static final long SILENCE_MAX_MS = 250;
 
-  private static final long PING_TIMEOUT_MS = 1500;
+  private static final long PING_TIMEOUT_MS = 1750;
+
+  /** When a ping is unanswered for this long, another node is asked who leads. */
+  private static final long SUSPICION_MS = 200;
+
+  /** Fewer bytes may be only the frames with which HTTP/2 manages itself. */
+  private static final long DOWNLOAD_BYTES_MIN = 1 << 10;
 
   /**
    * A timer that is late by this much shows that the process was busy, and may not have read the
    * response.
    */
   private static final long LATENESS_MAX_MS = 500;
+
+  /** The ways to learn about the node of a silent link. */
+  interface Inquiry {
+    CompletableFuture<?> ping(Link silent, long deadline);
+
+    /**
+     * Whether the node has led, and another node names a later leader. It waits a while for an
+     * election, unless {@code wanted} is cancelled.
+     */
+    CompletableFuture<Boolean> isReplaced(CompletableFuture<?> wanted);
+
+    /** Whether the node says, over a new connection, that an upload arrives on the silent one. */
+    CompletableFuture<Boolean> isUploading(Link silent, boolean isReplaced);
+  }
+
+  /** Stands for the link in a probe. */
+  final String name = Long.toHexString(ThreadLocalRandom.current().nextLong());
 
   /** Null for plain text. */
   final SslContext tls;
@@ -42,7 +66,7 @@ final class Link {
   private final String address;
   private final Loop loop;
   private final Wire wire;
-  private final BiFunction<Link, Long, CompletableFuture<?>> ping;
+  private final Inquiry inquiry;
   private final Set<Call<?, ?>> calls = new HashSet<>();
   private final Set<Call<?, ?>> awaited = new HashSet<>();
   private long heardAt;
@@ -50,14 +74,9 @@ final class Link {
   private boolean isRetired;
   private boolean isDropped;
 
-  /** {@code ping} gets a silent link and a deadline. */
-  Link(
-      Endpoint endpoint,
-      SslContext tls,
-      Connector connector,
-      BiFunction<Link, Long, CompletableFuture<?>> ping) {
+  Link(Endpoint endpoint, SslContext tls, Connector connector, Inquiry inquiry) {
     this.tls = tls;
-    this.ping = ping;
+    this.inquiry = inquiry;
     address = endpoint.address();
     loop = connector.loop;
     wire = new Wire(endpoint, tls, connector);
@@ -73,6 +92,10 @@ final class Link {
 
   boolean isEstablished() {
     return wire.isEstablished();
+  }
+
+  long receivedBytes() {
+    return wire.receivedBytes();
   }
 
   boolean takesCalls() {
@@ -202,22 +225,62 @@ final class Link {
     } else if (askedAt < heardAt + SILENCE_MAX_MS) {
       loop.schedule(heardAt + SILENCE_MAX_MS - askedAt, () -> keepWatch(false));
     } else {
+      long received = receivedBytes();
+      BooleanSupplier isHeard =
+          () -> heardAt >= askedAt || receivedBytes() >= received + DOWNLOAD_BYTES_MIN;
       onDone(
-          ping.apply(this, askedAt + PING_TIMEOUT_MS),
-          (pong, thrown) -> {
-            if (thrown == null || Failure.from(thrown).outcome == Failure.Outcome.REFUSED) {
-              heardAt = now();
-            }
-            if (heardAt >= askedAt || isDropped) {
+          pingUnlessReplaced(askedAt + PING_TIMEOUT_MS),
+          (isReplaced, never) -> {
+            if (isDropped || isHeard.getAsBoolean()) {
               keepWatch(false);
             } else if (!isSecondTry && now() > askedAt + PING_TIMEOUT_MS + LATENESS_MAX_MS) {
               keepWatch(true);
             } else {
-              LOG.log(Level.DEBUG, "{0} is silent: its connection is given up", address);
-              drop();
+              dropUnlessUploading(isReplaced, isHeard);
             }
           });
     }
+  }
+
+  /** Waits for a ping. It ends early, with true, if the node is a leader that has been replaced. */
+  private CompletableFuture<Boolean> pingUnlessReplaced(long deadline) {
+    var result = new CompletableFuture<Boolean>();
+    var wanted = new CompletableFuture<Void>();
+    Loop.Timer suspicion =
+        loop.schedule(
+            SUSPICION_MS,
+            () ->
+                onDone(
+                    inquiry.isReplaced(wanted),
+                    (isReplaced, never) -> {
+                      if (isReplaced) {
+                        result.complete(true);
+                      }
+                    }));
+    onDone(
+        inquiry.ping(this, deadline),
+        (pong, thrown) -> {
+          if (thrown == null || Failure.from(thrown).outcome == Failure.Outcome.REFUSED) {
+            heardAt = now();
+          }
+          suspicion.cancel();
+          wanted.cancel(false);
+          result.complete(false);
+        });
+    return result;
+  }
+
+  private void dropUnlessUploading(boolean isReplaced, BooleanSupplier isHeard) {
+    onDone(
+        inquiry.isUploading(this, isReplaced),
+        (isUploading, never) -> {
+          if (isUploading || isHeard.getAsBoolean()) {
+            keepWatch(false);
+          } else {
+            LOG.log(Level.DEBUG, "{0} is silent: its connection is given up", address);
+            drop();
+          }
+        });
   }
 
   private static final class Response<R> implements Call.Listener<R> {

@@ -3,6 +3,7 @@ package tidemark.client;
 import static tidemark.client.Log.LOG;
 import static tidemark.client.Time.now;
 
+import com.google.protobuf.MessageLite;
 import io.grpc.MethodDescriptor;
 import java.lang.System.Logger.Level;
 import java.util.HashMap;
@@ -64,7 +65,7 @@ final class Node {
               }
               stream = new SharedStream<>(kind, link, headers, connector.loop);
             }
-            return stream.send(request, bytes, attempt.remainingMs());
+            return pool.sending(bytes, stream.send(request, bytes, attempt.remainingMs()));
           });
     }
   }
@@ -93,7 +94,9 @@ final class Node {
   }
 
   <Q, R> CompletableFuture<R> unary(MethodDescriptor<Q, R> method, Q request, Attempt attempt) {
-    Sender<R> sender = (link, headers) -> link.unary(method, request, headers, attempt);
+    Sender<R> sender =
+        (link, headers) ->
+            pool.sending(sizeOf(request), link.unary(method, request, headers, attempt));
     if (request instanceof LogInRequest) {
       endpoint.checkPrivate();
       return send(need("", Link::hasRoom, true), attempt, sender);
@@ -135,6 +138,10 @@ final class Node {
                 GetClusterInfoRequest.getDefaultInstance(),
                 Attempt.until(deadline)),
         Node::identityIn);
+  }
+
+  static int sizeOf(Object request) {
+    return request instanceof MessageLite message ? message.getSerializedSize() : 0;
   }
 
   static String identityIn(GetClusterInfoResponse info) {

@@ -19,6 +19,8 @@ import java.util.stream.Stream;
  * a copy.
  */
 public final class Options {
+  static final long ATTEMPT_TIMEOUT_MS = 10_000;
+
   private static final Pattern IDENTITY = Pattern.compile("[0-9a-f]{32}(-[0-9a-f]{16})?");
 
   private List<String> addresses = List.of("127.0.0.1:7400");
@@ -27,7 +29,7 @@ public final class Options {
   private String clusterIdentity = "";
   private boolean discovery = true;
   private long requestTimeoutMs = 30_000;
-  private long attemptTimeoutMs = 10_000;
+  private long attemptTimeoutMs = ATTEMPT_TIMEOUT_MS;
   private long connectTimeoutMs = 500;
   private long refreshIntervalMs = 5000;
   private int maxInFlight = 4096;
@@ -137,7 +139,10 @@ public final class Options {
     return this;
   }
 
-  /** Limits one attempt at one node. Default 10 s. */
+  /**
+   * Limits one attempt at one node. Default 10 s, and all the time of the call for a request above
+   * 64 KiB.
+   */
   public Options attemptTimeout(Duration timeout) {
     attemptTimeoutMs = Time.timeout("attemptTimeout", timeout);
     return this;

@@ -1,5 +1,6 @@
 package tidemark.client;
 
+import static java.util.concurrent.CompletableFuture.completedFuture;
 import static java.util.concurrent.CompletableFuture.failedFuture;
 import static tidemark.client.Futures.guarded;
 import static tidemark.client.Futures.onDone;
@@ -7,8 +8,10 @@ import static tidemark.client.Time.now;
 
 import io.grpc.netty.shaded.io.netty.handler.ssl.SslContext;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.function.Predicate;
@@ -23,7 +26,16 @@ import tidemark.v1.PingResponse;
 /**
  * The connections to one node: one, and more while the node or a proxy allows no further streams.
  */
-final class Pool {
+final class Pool implements Link.Inquiry {
+  /**
+   * A larger request is an upload: on a slow link it may hold pings up, and outlast the timeout of
+   * an attempt.
+   */
+  static final int UPLOAD_BYTES_MIN = 64 << 10;
+
+  /** A leader that has been replaced is probably gone, so its probe gets less time. */
+  private static final long REPLACED_PROBE_TIMEOUT_MS = 1000;
+
   /** As long as a node waits for a TLS handshake. */
   private static final long HANDSHAKE_TIMEOUT_MS = 5000;
 
@@ -48,10 +60,15 @@ final class Pool {
   private final Endpoint endpoint;
   private final Connector connector;
   private final Map<Link, Handshake> handshakes = new HashMap<>();
+
+  /** The links that ask about uploads. */
+  private final Set<Link> probing = new HashSet<>();
+
   private List<Link> links = List.of();
   private Failure down;
   private long downUntil;
   private Loop.Timer sweeping = Loop.Timer.NONE;
+  private int uploads;
   private boolean isClosed;
 
   Pool(Endpoint endpoint, Connector connector) {
@@ -96,6 +113,15 @@ final class Pool {
             });
   }
 
+  /** Counts a request as an upload until its response has come, if it is that large. */
+  <T> CompletableFuture<T> sending(int bytes, CompletableFuture<T> response) {
+    if (bytes > UPLOAD_BYTES_MIN) {
+      uploads++;
+      onDone(response, (value, thrown) -> uploads--);
+    }
+    return response;
+  }
+
   /** Calls that are under way go on, and new ones get a new connection. */
   void retire() {
     links.forEach(Link::retire);
@@ -104,6 +130,7 @@ final class Pool {
   void close() {
     isClosed = true;
     links.forEach(Link::drop);
+    List.copyOf(probing).forEach(Link::drop);
   }
 
   private boolean isChecked(Link link) {
@@ -137,7 +164,7 @@ final class Pool {
     if (now() < downUntil) {
       throw down;
     }
-    var link = new Link(endpoint, tls(), connector, this::ping);
+    var link = new Link(endpoint, tls(), connector, this);
     links =
         Stream.concat(links.stream().filter(other -> !other.isDropped()), Stream.of(link)).toList();
     sweep();
@@ -187,7 +214,8 @@ final class Pool {
    * A link that is full, or that the peer is draining, cannot carry a ping. That says nothing about
    * its node.
    */
-  private CompletableFuture<PingResponse> ping(Link silent, long deadline) {
+  @Override
+  public CompletableFuture<PingResponse> ping(Link silent, long deadline) {
     String authorization = connector.authorizer.latest();
     Function<Link, CompletableFuture<PingResponse>> send =
         link ->
@@ -205,6 +233,31 @@ final class Pool {
         .exceptionallyCompose(
             thrown ->
                 silent.canPing() || silent.isDropped() ? failedFuture(thrown) : elsewhere.get());
+  }
+
+  @Override
+  public CompletableFuture<Boolean> isReplaced(CompletableFuture<?> wanted) {
+    return connector.isReplaced.apply(endpoint.address(), wanted);
+  }
+
+  @Override
+  public CompletableFuture<Boolean> isUploading(Link silent, boolean isReplaced) {
+    if (uploads == 0 || isClosed) {
+      return completedFuture(false);
+    }
+    var headers = new HashMap<>(connector.headers(connector.authorizer.latest()));
+    headers.put("tidemark-probe", silent.name);
+    long deadline = now() + (isReplaced ? REPLACED_PROBE_TIMEOUT_MS : HANDSHAKE_TIMEOUT_MS);
+    var second = new Link(endpoint, tls(), connector, this);
+    probing.add(second);
+    PingRequest request = PingRequest.getDefaultInstance();
+    return guarded(() -> second.probe(EventStoreGrpc.getPingMethod(), request, headers, deadline))
+        .handle(
+            (response, thrown) -> {
+              probing.remove(second);
+              second.drop();
+              return thrown == null && response.getPayload().toStringUtf8().equals("moving");
+            });
   }
 
   private void sweep() {

@@ -19,6 +19,9 @@ abstract class ResumingStream<Q, R> {
   /** A stream that has stayed open for this long has worked, even if it had nothing to say. */
   private static final long WORKED_AFTER_MS = 1000;
 
+  /** More than the responses to pings take during the timeout of a message. */
+  private static final long ARRIVING_BYTES_MIN = 16 << 10;
+
   final Calls calls;
   final Bond bond;
   private final MethodDescriptor<Q, R> method;
@@ -156,11 +159,27 @@ abstract class ResumingStream<Q, R> {
     }
 
     void await(long timeoutMs) {
-      silence =
-          calls
-              .loop()
-              .schedule(timeoutMs, () -> call.cancel(Failure.noAnswer(Failure.Outcome.LOST)));
+      expireUnlessArriving(
+          timeoutMs, call.receivedBytes() + calls.cluster().settings.maxMessageBytes());
       call.request(1);
+    }
+
+    /**
+     * Grants the timeout anew while a message may be arriving. The bytes of a link may be for other
+     * calls, so that ends when it has received {@code bytesMax}.
+     */
+    private void expireUnlessArriving(long timeoutMs, long bytesMax) {
+      long seen = call.receivedBytes();
+      Runnable check =
+          () -> {
+            long received = call.receivedBytes();
+            if (received >= seen + ARRIVING_BYTES_MIN && received < bytesMax) {
+              expireUnlessArriving(timeoutMs, bytesMax);
+            } else {
+              call.cancel(Failure.noAnswer(Failure.Outcome.LOST));
+            }
+          };
+      silence = calls.loop().schedule(timeoutMs, check);
     }
 
     @Override

@@ -105,6 +105,7 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
     Tracing.SaveSpan span = cluster.settings.tracing().startSave(request.getBoundary());
     var attempts = new Attempts(calls, bond);
     attempts.isRetry = isRetry;
+    attempts.allowFor(request.getSerializedSize());
     BiFunction<Node, Attempt, CompletableFuture<WriteResult>> call =
         (node, attempt) -> {
           if (attempts.mayBeWritten) {

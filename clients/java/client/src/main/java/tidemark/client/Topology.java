@@ -2,6 +2,7 @@ package tidemark.client;
 
 import static java.util.concurrent.CompletableFuture.completedFuture;
 import static java.util.concurrent.CompletableFuture.failedFuture;
+import static tidemark.client.Futures.guarded;
 import static tidemark.client.Futures.onDone;
 import static tidemark.client.Log.LOG;
 import static tidemark.client.Time.now;
@@ -17,10 +18,13 @@ import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
+import tidemark.v1.ClusterGrpc;
+import tidemark.v1.GetClusterInfoRequest;
 import tidemark.v1.GetClusterInfoResponse;
 import tidemark.v1.MemberInfo;
 import tidemark.v1.Reason;
@@ -33,6 +37,9 @@ import tidemark.v1.Reason;
  */
 final class Topology {
   private static final long INFO_TIMEOUT_MS = 1000;
+
+  /** For the response of a node that waits for an election. */
+  private static final long SUCCESSOR_TIMEOUT_MS = 1500;
 
   /** However many calls fail, the nodes are asked at most this often. */
   private static final long REFRESH_PAUSE_MS = 200;
@@ -47,6 +54,9 @@ final class Topology {
 
   /** It has the info or the failure. */
   private record Answer(Node node, GetClusterInfoResponse info, Failure failure) {}
+
+  /** The latest one that the nodes have named. */
+  private record Leadership(String address, long id, long term) {}
 
   private final Connector connector;
   private final Identity identity;
@@ -64,6 +74,7 @@ final class Topology {
   private final Set<Node> neighbours = new HashSet<>();
 
   private volatile Node preferred;
+  private Leadership leadership = new Leadership("", 0, 0);
   private boolean isSettled;
   private boolean isCheckingForMove;
   private CompletableFuture<Void> refreshWanted = new CompletableFuture<>();
@@ -75,6 +86,7 @@ final class Topology {
     seeds = connector.seeds.stream().map(endpoint -> new Node(endpoint, connector)).toList();
     nodes.addAll(seeds);
     preferred = seeds.get(0);
+    connector.isReplaced = this::isReplaced;
   }
 
   Node preferred() {
@@ -132,6 +144,29 @@ final class Topology {
 
   void close() {
     known().forEach(node -> node.pool.close());
+  }
+
+  /** Whether the node at this address has led, and another node names a later leader. */
+  private CompletableFuture<Boolean> isReplaced(String address, CompletableFuture<?> wanted) {
+    Leadership known = leadership;
+    Optional<Node> witness =
+        nodes.stream()
+            .filter(node -> !node.address.equals(address))
+            .min(Comparator.comparing(Node::isAvoided));
+    if (!known.address.equals(address) || witness.isEmpty()) {
+      return completedFuture(false);
+    }
+    var headers = Map.of("tidemark-silent-leader", Long.toUnsignedString(known.id));
+    var attempt = new Attempt(now() + SUCCESSOR_TIMEOUT_MS, new Bond(), headers, wanted);
+    var request = GetClusterInfoRequest.getDefaultInstance();
+    return guarded(
+            () -> witness.get().unary(ClusterGrpc.getGetClusterInfoMethod(), request, attempt))
+        .handle(
+            (info, thrown) ->
+                thrown == null
+                    && info.getTerm() > known.term
+                    && info.getLeaderId() != 0
+                    && info.getLeaderId() != known.id);
   }
 
   /** While nothing is wrong it is enough that the preferred node says that it leads. */
@@ -265,6 +300,9 @@ final class Topology {
       retired.remove().pool.close();
     }
     Node leader = members.get(newest.getLeaderId());
+    if (leader != null) {
+      leadership = new Leadership(leader.address, newest.getLeaderId(), newest.getTerm());
+    }
     boolean isFound = leader != null && !leader.isAvoided();
     if (isFound) {
       prefer(leader);

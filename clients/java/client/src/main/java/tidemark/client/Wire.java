@@ -2,13 +2,17 @@ package tidemark.client;
 
 import io.grpc.ManagedChannel;
 import io.grpc.netty.shaded.io.grpc.netty.NettyChannelBuilder;
+import io.grpc.netty.shaded.io.netty.buffer.ByteBuf;
 import io.grpc.netty.shaded.io.netty.channel.Channel;
 import io.grpc.netty.shaded.io.netty.channel.ChannelFactory;
+import io.grpc.netty.shaded.io.netty.channel.ChannelHandlerContext;
+import io.grpc.netty.shaded.io.netty.channel.ChannelInboundHandlerAdapter;
 import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioSocketChannel;
 import io.grpc.netty.shaded.io.netty.handler.codec.http2.Http2Connection;
 import io.grpc.netty.shaded.io.netty.handler.codec.http2.Http2ConnectionHandler;
 import io.grpc.netty.shaded.io.netty.handler.ssl.SslContext;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * A gRPC channel that connects only once.
@@ -24,6 +28,7 @@ final class Wire {
   private static final int METADATA_BYTES_MAX = 1 << 20;
 
   final ManagedChannel channel;
+  private final AtomicLong receivedBytes = new AtomicLong();
   private volatile Channel socket;
   private volatile Http2Connection http2;
 
@@ -69,6 +74,10 @@ final class Wire {
     return http2 == null ? Integer.MAX_VALUE : http2.local().maxActiveStreams();
   }
 
+  long receivedBytes() {
+    return receivedBytes.get();
+  }
+
   void close() {
     channel.shutdownNow();
   }
@@ -78,6 +87,17 @@ final class Wire {
       throw new IllegalStateException("the connection has ended");
     }
     socket = new NioSocketChannel();
+    socket.pipeline().addFirst(new ByteCounter());
     return socket;
+  }
+
+  private final class ByteCounter extends ChannelInboundHandlerAdapter {
+    @Override
+    public void channelRead(ChannelHandlerContext context, Object message) {
+      if (message instanceof ByteBuf bytes) {
+        receivedBytes.addAndGet(bytes.readableBytes());
+      }
+      context.fireChannelRead(message);
+    }
   }
 }

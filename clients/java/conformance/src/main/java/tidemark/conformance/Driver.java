@@ -221,7 +221,8 @@ public final class Driver {
       }
       return object()
           .putPOJO("events", shown(events))
-          .put("context_position", reader.contextPosition().toString());
+          .put("context_position", reader.contextPosition().toString())
+          .put("node_id", Long.toUnsignedString(reader.nodeId()));
     }
   }
 
