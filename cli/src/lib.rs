@@ -312,7 +312,7 @@ fn run(command: Command, invocation: &Invocation, output: Output) -> Result<(), 
             let runtime = tokio::runtime::Runtime::new()
                 .map_err(|source| CliError::System { what: "start threads", source })?;
             let result = runtime
-                .block_on(ask(other, output))
+                .block_on(ask(other, invocation.reads_locally(), output))
                 .map_err(|error| runtime.block_on(boundary::with_nearest_name(error, invocation)));
             // A read of standard input cannot be interrupted and must not hold up the end.
             runtime.shutdown_background();
@@ -321,7 +321,7 @@ fn run(command: Command, invocation: &Invocation, output: Output) -> Result<(), 
     }
 }
 
-async fn ask(command: Command, output: Output) -> Result<(), CliError> {
+async fn ask(command: Command, is_local: bool, output: Output) -> Result<(), CliError> {
     match command {
         Command::Boundary { connection, command } => {
             boundary::run(&connection.client().await?, command, output).await
@@ -329,23 +329,28 @@ async fn ask(command: Command, output: Output) -> Result<(), CliError> {
         Command::Put { connection, args } => put::run(&connection.client().await?, args, output).await,
         Command::Append { mut connection, args } => {
             if args.is_preview() {
-                connection.timeout = connection.timeout.min(PREVIEW_TIMEOUT_SECONDS);
+                connection.timeout =
+                    Some(connection.timeout.unwrap_or(u64::MAX).min(PREVIEW_TIMEOUT_SECONDS));
             }
             append::run(connection.client().await, args, output).await
         }
-        Command::Read { connection, args } => read::run(&connection.client().await?, args, output).await,
-        Command::Count { connection, args } => count::run(&connection.client().await?, args, output).await,
+        Command::Read { connection, args } => {
+            read::run(&connection.client_to_read(is_local).await?, args, output).await
+        }
+        Command::Count { connection, args } => {
+            count::run(&connection.client_to_read(is_local).await?, args, output).await
+        }
         Command::Subscribe { connection, args } => {
-            subscribe::run(&connection.client().await?, args, output).await
+            subscribe::run(&connection.client_to_read(is_local).await?, args, output).await
         }
         Command::Explain { connection, args } => {
-            explain::run(&connection.client().await?, args, output).await
+            explain::run(&connection.client_to_read(is_local).await?, args, output).await
         }
         Command::Index { connection, command } => {
             index::run(&connection.client().await?, command, output).await
         }
         Command::Type { connection, command } => {
-            event_type::run(&connection.client().await?, command, output).await
+            event_type::run(&connection.client_to_read(is_local).await?, command, output).await
         }
         Command::Schedule { connection, command } => {
             schedule::run(&connection.client().await?, command, output).await

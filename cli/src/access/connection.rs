@@ -10,6 +10,8 @@ use crate::exit::CliError;
 
 pub const HEADING: &str = "Connection";
 
+const TIMEOUT_SECONDS: u64 = 15;
+
 /// The flags of every command that talks to a cluster.
 #[derive(Args, Debug, Clone)]
 pub struct Connection {
@@ -17,9 +19,9 @@ pub struct Connection {
     /// [default: those of the profile, else 127.0.0.1:7400].
     #[arg(long, global = true, help_heading = HEADING, env = "TIDEMARK_URL", value_delimiter = ',', value_name = "HOST:PORT,…")]
     pub url: Vec<String>,
-    /// Timeout of one request, including retries.
-    #[arg(long, global = true, help_heading = HEADING, default_value_t = 15, value_name = "SECONDS")]
-    pub timeout: u64,
+    /// Timeout of one request, including retries [default: 15, and longer while a large request or response still moves].
+    #[arg(long, global = true, help_heading = HEADING, value_name = "SECONDS")]
+    pub timeout: Option<u64>,
     /// Talks only to the cluster with this identity, which `tidemark cluster status` shows [env: TIDEMARK_CLUSTER_IDENTITY].
     #[arg(long, global = true, help_heading = HEADING, value_name = "IDENTITY")]
     cluster_identity: Option<ClusterIdentity>,
@@ -50,11 +52,18 @@ impl Connection {
         self.connect(Options { discovery: Discovery::GivenOnly, ..self.options()? }).await
     }
 
+    /// A client for a read. A local one is about the given nodes, so it does not go to the leader.
+    pub async fn client_to_read(&self, is_local: bool) -> Result<Client, CliError> {
+        if is_local { self.client_of_these().await } else { self.client().await }
+    }
+
     /// A client with these options, of the cluster that was named.
     pub(crate) async fn connect(&self, options: Options) -> Result<Client, CliError> {
         crate::output::show_log();
         let has_certificate = options.tls.as_ref().is_some_and(|tls| tls.identity.is_some());
-        let builder = ClientBuilder::from_environment()?.options(options);
+        let builder = ClientBuilder::from_environment()?
+            .options(options)
+            .transfers_outlast_timeout(self.timeout.is_none());
         let builder = self.cluster_identity.into_iter().fold(builder, ClientBuilder::cluster_identity);
         builder.connect().await.map_err(|error| with_advice(error, has_certificate))
     }
@@ -79,7 +88,7 @@ impl Connection {
         };
         let token_file = |path: &Option<PathBuf>| path.clone().map(Credentials::token_file);
         Ok(Options {
-            request_timeout: Duration::from_secs(self.timeout.max(1)),
+            request_timeout: Duration::from_secs(self.timeout.unwrap_or(TIMEOUT_SECONDS).max(1)),
             // Accept any message size that a node is configured for.
             max_message_bytes: usize::MAX,
             tls: (tls != Tls::default()).then_some(tls),

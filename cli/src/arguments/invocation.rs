@@ -4,6 +4,7 @@ use clap::{ArgMatches, Command, FromArgMatches, parser::ValueSource};
 
 use crate::{
     access::{CONNECTION_HEADING, Connection},
+    arguments::consistency::Consistency,
     server::KEYS_HEADING,
 };
 
@@ -49,6 +50,11 @@ impl Invocation {
 
     pub fn boundary(&self) -> Option<&str> {
         self.value("boundary")
+    }
+
+    /// Whether it has `--consistency local`.
+    pub fn reads_locally(&self) -> bool {
+        self.value("consistency").is_some_and(|level| level.parse() == Ok(Consistency::Local))
     }
 
     pub fn connection(&self) -> Option<Connection> {

@@ -10,6 +10,7 @@ mod file_snapshots;
 mod host_names;
 mod removed;
 mod scrub;
+mod surroundings;
 
 use std::{
     collections::BTreeMap,
