@@ -68,8 +68,7 @@ impl Trial<'_> {
 
     /// The cargo crosses while all members are far from each other.
     pub(super) async fn distant_members(&mut self, ballast: &Ballast) -> Result<Done, Error> {
-        let missed_bytes = if link.loss_percent > 0 { MISSED_BYTES_WITH_LOSS } else { MISSED_BYTES };
-        let shipment = self.prepare(missed_bytes, ballast).await?;
+        let shipment = self.prepare(MISSED_BYTES, ballast).await?;
         let ids = self.cluster.ids();
         ids.iter().try_for_each(|id| self.hosts().set_link(*id, DISTANT))?;
         let done = self.ship(shipment, DISTANT, "long links", ballast).await?;
