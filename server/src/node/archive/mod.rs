@@ -42,8 +42,8 @@ pub async fn open(config: &Config) -> Result<Archive, Error> {
     };
     let keys = KeyFile(key_file.clone());
     keys.keys().await?;
-    // An object closes at 8 MiB, after an entry or a row that may be larger.
-    let bytes_max = (128 << 20).max(2 * config.limits.max_entry_bytes);
+    // An object closes at 8 MiB, after an entry or a row that may be larger. Its writer may have had other limits than this node.
+    let bytes_max = tidemark_raft::snapshot::BLOCK_BYTES_MAX;
     let store: Arc<dyn Store> = match settings.bucket() {
         #[cfg(feature = "s3")]
         Some(_) => Arc::new(s3::Bucket::open(settings.clone(), bytes_max).await.map_err(refused)?),
@@ -127,6 +127,6 @@ fn invalid(why: impl Display) -> io::Error {
 
 fn check_size(bytes: u64, bytes_max: u64) -> io::Result<()> {
     let why =
-        || invalid(format!("it has {bytes} bytes, more than a node with this limits.max_entry_bytes writes"));
+        || invalid(format!("it has {bytes} bytes, more than any node writes"));
     (bytes <= bytes_max).then_some(()).ok_or_else(why)
 }
