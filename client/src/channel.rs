@@ -22,6 +22,7 @@ use tonic::{Code, Status};
 use tower::util::BoxCloneService;
 use tower::{Service, service_fn};
 
+use crate::connection::silence::{Inquiry, UPLOAD_BYTES_MIN};
 use crate::connection::{Connection, HANDSHAKE_TIMEOUT};
 use crate::credentials::Authorizer;
 use crate::error::Error;
@@ -29,7 +30,6 @@ use crate::node::{attempt, within};
 use crate::options::{Options, Tls};
 use crate::pin::Pin;
 use crate::pool::{Pool, Pooled};
-use crate::silence::{Inquiry, UPLOAD_BYTES_MIN};
 use crate::tls::TlsFiles;
 use crate::topology::Topology;
 

@@ -14,6 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status};
 
 use crate::builder::ClientBuilder;
+use crate::connection::silence::UPLOAD_BYTES_MIN;
 use crate::credentials::Credentials;
 use crate::error::Error;
 use crate::facts::states::States;
@@ -22,7 +23,6 @@ use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
 use crate::retry::{Attempts, Failure, timeout_for};
-use crate::silence::UPLOAD_BYTES_MIN;
 use crate::spans::ContextSource;
 use crate::topology::Topology;
 use crate::turns::Turns;

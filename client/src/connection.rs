@@ -1,5 +1,7 @@
 //! One HTTP/2 connection to a node. Unlike tonic's channel it never reconnects: the next one may lead to another cluster.
 
+pub(crate) mod silence;
+
 use std::future::poll_fn;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -21,8 +23,8 @@ use tonic::codegen::StdError;
 use tonic::codegen::http::{HeaderValue, Request, Response, Uri, uri};
 use tower::ServiceExt;
 
+use crate::connection::silence::{Inquiry, Watched, note_arrival};
 use crate::options::Options;
-use crate::silence::{Inquiry, Watched, note_arrival};
 
 /// The defaults of HTTP/2, 64 KiB, would stop a page or a burst of saves after each round trip.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use tonic::{Code, Streaming};
 
 use crate::client::Client;
+use crate::connection::silence::unless_stalled;
 use crate::consume_stream::ConsumeStream;
 use crate::delivery::Delivery;
 use crate::error::Error;
@@ -22,7 +23,6 @@ use crate::inbox::Inbox;
 use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
 use crate::retry::{Attempts, Failure};
-use crate::silence::unless_stalled;
 
 /// A node sends a heartbeat every ten seconds; the consumer abandons a stream after three missed heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(30);

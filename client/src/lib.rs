@@ -115,7 +115,6 @@ mod reader;
 mod retry;
 mod reused_key;
 mod save;
-mod silence;
 mod spans;
 mod subscription;
 mod tls;

@@ -18,13 +18,13 @@ use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
 
 use crate::channel::{Channel, Connector, bare};
+use crate::connection::silence::unless_stalled;
 use crate::error::Error;
 use crate::limits;
 use crate::multiplexed::{self, Encoded, Reopening, no_answer};
 use crate::pin::Pin;
 use crate::read_stream::{ReadStream, SmallRead};
 use crate::retry::Failure;
-use crate::silence::unless_stalled;
 
 /// After a failure a node is left alone for this long, twice as long after each further one.
 const AVOID_FIRST: Duration = Duration::from_millis(250);

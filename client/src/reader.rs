@@ -15,13 +15,13 @@ use tokio::time::Instant;
 use tonic::{Code, Streaming};
 
 use crate::client::Client;
+use crate::connection::silence::unless_stalled;
 use crate::context::order;
 use crate::error::Error;
 use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, failure_of};
 use crate::pin::Pin;
 use crate::retry::Failure;
-use crate::silence::unless_stalled;
 use crate::types::NOTHING;
 
 /// All matching events of one boundary, in order, up to an end that is fixed when the first message arrives. Made by

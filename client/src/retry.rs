@@ -6,9 +6,9 @@ use tidemark_proto::{ApiError, Retry};
 use tokio::time::{Instant, sleep_until};
 use tonic::Code;
 
+use crate::connection::silence::UPLOAD_BYTES_MIN;
 use crate::error::Error;
 use crate::options::ATTEMPT_TIMEOUT;
-use crate::silence::UPLOAD_BYTES_MIN;
 
 /// The first pause; each further one is twice as long.
 const PAUSE_FIRST: Duration = Duration::from_millis(20);

@@ -17,6 +17,7 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Streaming};
 
 use crate::client::Client;
+use crate::connection::silence::unless_stalled;
 use crate::context::order;
 use crate::error::Error;
 use crate::multiplexed::no_answer;
@@ -24,7 +25,6 @@ use crate::node::{Node, attempt, failure_of};
 use crate::pages::all_pages;
 use crate::pin::Pin;
 use crate::retry::{Attempts, Failure};
-use crate::silence::unless_stalled;
 
 /// The default interval between a node's heartbeats.
 const HEARTBEAT: Duration = Duration::from_secs(5);

@@ -21,7 +21,7 @@ const (
 	// Fewer bytes may be only the frames with which HTTP/2 manages itself.
 	minDownloadBytes = 1 << 10
 	// A timeout that is late by this much shows that the process was busy, and may not have read the response.
-	maxLateness = 500 * time.Millisecond
+	maxLateness = 250 * time.Millisecond
 	// How often the silence is measured.
 	watchInterval = 50 * time.Millisecond
 )

@@ -30,9 +30,9 @@ PING_TIMEOUT = 1.75
 SUSPICION = 0.2
 # A larger request is an upload: on a slow link it may hold pings up, and outlast the timeout of an attempt.
 UPLOAD_BYTES_MIN = 64 << 10
-# Pings that reach the node suggest a download, but do not prove it. So they count only this long after the last message.
+# Pings that reach the node suggest a download, but do not prove it. They count for this long after a message.
 _DOWNLOAD_MAX = 60.0
-_LATENESS_MAX = 0.5
+_LATENESS_MAX = 0.25
 # As long as a node waits for a handshake.
 HANDSHAKE_TIMEOUT = 5.0
 SPARE_IDLE_MAX = 5.0
@@ -44,7 +44,7 @@ _GIVEN_UP = "the connection was given up"
 class Pinged(enum.Enum):
     ANSWERED = enum.auto()
     ARRIVED = enum.auto()
-    """The node has got the ping, so the answer probably waits behind a download. gRPC does not show the bytes of that."""
+    """The node has got the ping, so the answer probably waits behind a download. gRPC hides the bytes of that."""
     REPLACED = enum.auto()
     """The node has led, and another node names a later leader."""
     SILENT = enum.auto()

@@ -16,6 +16,8 @@ M = TypeVar("M", bound=Message)
 class Stream(Generic[M]):
     """It has no deadline, which would end the whole stream."""
 
+    _timer: asyncio.TimerHandle
+
     def __init__(self, link: Link, call: int, response: type[M]) -> None:
         self.sent_bytes = 0
         self._link, self._call, self._response = link, call, response
@@ -28,23 +30,21 @@ class Stream(Generic[M]):
         The timeout begins anew whenever the link is found to move.
         """
         limit = asyncio.timeout(None)
-
-        def expire_unless_moving() -> None:
-            nonlocal timer
-            left = self._link.moved_at + timeout - monotonic()
-            if left > 0:
-                timer = self._loop.call_later(left, expire_unless_moving)
-            else:
-                limit.reschedule(self._loop.time())
-
-        timer = self._loop.call_later(timeout, expire_unless_moving)
+        self._timer = self._loop.call_later(timeout, self._expire_unless_moving, limit, timeout)
         try:
             async with limit:
                 return self._response.FromString(await self._link.read(self._call))
         except TimeoutError:
             raise Failure.no_answer(Outcome.LOST) from None
         finally:
-            timer.cancel()
+            self._timer.cancel()
+
+    def _expire_unless_moving(self, limit: asyncio.Timeout, timeout: float) -> None:
+        left = self._link.moved_at + timeout - monotonic()
+        if left > 0:
+            self._timer = self._loop.call_later(left, self._expire_unless_moving, limit, timeout)
+        else:
+            limit.reschedule(self._loop.time())
 
     async def send(self, message: Message) -> None:
         """If that fails, `receive` says why."""

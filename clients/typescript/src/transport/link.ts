@@ -19,7 +19,7 @@ const SUSPICION_MS = 200;
 /** Fewer bytes may be only the frames with which HTTP/2 manages itself. */
 const DOWNLOAD_BYTES_MIN = 1 << 10;
 /** A timer that is late by this much shows that the process was busy, and may not have read the answer. */
-const LATENESS_MAX_MS = 500;
+const LATENESS_MAX_MS = 250;
 /** With the default, a page would wait after every 64 KiB. */
 const WINDOW_BYTES = 1 << 20;
 /** The header `grpc-timeout` has at most eight digits. */

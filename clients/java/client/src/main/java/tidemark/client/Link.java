@@ -35,7 +35,7 @@ final class Link {
    * A timer that is late by this much shows that the process was busy, and may not have read the
    * response.
    */
-  private static final long LATENESS_MAX_MS = 500;
+  private static final long LATENESS_MAX_MS = 250;
 
   /** The ways to learn about the node of a silent link. */
   interface Inquiry {
