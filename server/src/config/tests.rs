@@ -216,7 +216,7 @@ fn flags_and_variables_of_keys_are_unique() {
     names.sort();
     names.dedup();
     assert_eq!(names.len(), all);
-    assert!(KEYS.iter().all(|key| is_setting(&key.variable())));
+    assert!(KEYS.iter().all(|key| is_setting(&key.variable(), "1")));
 }
 
 #[test]
