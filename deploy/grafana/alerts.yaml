@@ -13,7 +13,7 @@ groups:
         annotations:
           summary: The node reaches no quorum, so nothing can be saved through it.
       - alert: TidemarkCommitsStalled
-        expr: tidemark_raft_commit_wait_seconds > 5
+        expr: min without (instance) (tidemark_raft_commit_wait_seconds) > 5
         annotations:
           summary: The cluster has been unable to commit for five seconds. `tidemark cluster status` names the cause.
       - alert: TidemarkSavesFail

@@ -149,7 +149,6 @@ pub(crate) trait Consensus: Send + Sync + 'static {
     async fn purge_log(&self, log: &LogHandle, upto: u64);
     async fn wait_for_recovery(&self);
     async fn shutdown(&self);
-    fn applied_index(&self) -> u64;
     fn status(&self) -> Status;
 }
 

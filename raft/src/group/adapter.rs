@@ -80,10 +80,6 @@ impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
         let _ = self.raft.shutdown().await;
     }
 
-    fn applied_index(&self) -> u64 {
-        self.members.replica.progress.borrow().index()
-    }
-
     fn status(&self) -> Status {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

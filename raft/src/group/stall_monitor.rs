@@ -1,4 +1,4 @@
-//! Dates the end of a leader's log, warns of members that do not follow, and lets the leader abstain if only its own links keep
+//! Dates the end of the log, warns of members that do not follow, and lets the leader abstain if only its own links keep
 //! the cluster from committing (ADR 064).
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -8,7 +8,7 @@ use tidemark_state_machine::seeded;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    handle::{Consensus, Handle, Role, Status},
+    handle::{Consensus, Handle, MemberStatus, Role, Status},
     network::{
         replication::{Replication, millis},
         service::Contacts,
@@ -17,6 +17,9 @@ use crate::{
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A new leader needs this long to find out which entries its members have.
+const SETTLING: Duration = Duration::from_secs(1);
 
 /// A leader abstains when its entries have not moved for this long. A new connection has had its chance by then.
 const ABSTAIN_AFTER: Duration = Duration::from_secs(10);
@@ -47,6 +50,7 @@ impl StallMonitor {
         loop {
             sleep(CHECK_INTERVAL).await;
             let status = self.consensus.status();
+            self.replication().sample_log(status.last_log_index);
             if status.role == Role::Leader {
                 self.record(&status);
                 self.warn(&status);
@@ -64,14 +68,6 @@ impl StallMonitor {
     }
 
     fn record(&self, status: &Status) {
-        // The ends that a member has received still date what it has not applied.
-        let applied = status.members.iter().map(|member| {
-            let received = member.matched_index.unwrap_or(0).min(status.committed_index);
-            let unapplied = if member.node_id == self.own_id { 0 } else { member.unapplied_entries };
-            received.saturating_sub(unapplied)
-        });
-        let reached_by_all = applied.min().unwrap_or(0).min(self.consensus.applied_index());
-        self.replication().sample_log(status.term, status.last_log_index, reached_by_all);
         let own = commit_wait(self.replication(), status, self.own_id);
         self.replication().stall.lock().own = own;
     }
@@ -94,7 +90,9 @@ impl StallMonitor {
     /// refuses the entries, would do the same to the next leader, and so counts as reached.
     fn is_cut_off_from_majority(&self, status: &Status) -> bool {
         let replication = self.replication();
-        if replication.wait_after(status.term, status.committed_index) < ABSTAIN_AFTER {
+        if replication.wait_after(status.committed_index).min(replication.has_led(status.term))
+            < ABSTAIN_AFTER
+        {
             return false;
         }
         let mut responding = BTreeSet::new();
@@ -142,11 +140,15 @@ fn commit_wait(replication: &Replication, status: &Status, own_id: NodeId) -> Du
     let heartbeat = Duration::from_millis(replication.timing.heartbeat_ms);
     let of_majority =
         silences.get(silences.len() / 2).map_or(Duration::ZERO, |silence| silence.saturating_sub(heartbeat));
-    replication.wait_after(status.term, status.committed_index).max(of_majority)
+    let is_settled = replication.has_led(status.term) >= SETTLING;
+    let of_entry = if is_settled { replication.wait_after(status.committed_index) } else { Duration::ZERO };
+    of_entry.max(of_majority)
 }
 
 fn followers(replication: &Replication, status: &Status, own_id: NodeId) -> Vec<(NodeId, v1::Replication)> {
-    let others = status.members.iter().filter(|member| member.node_id != own_id);
+    let is_settled = replication.has_led(status.term) >= SETTLING;
+    let is_known = |member: &&MemberStatus| is_settled || member.matched_index > Some(0);
+    let others = status.members.iter().filter(|member| member.node_id != own_id).filter(is_known);
     let describe = |id, matched: Option<u64>| replication.describe(status.term, id, matched.unwrap_or(0));
     others.map(|member| (member.node_id, describe(member.node_id, member.matched_index))).collect()
 }
@@ -165,7 +167,8 @@ impl Handle {
         }
         let heard = contacts.replication.stall.lock().heard;
         let heartbeat = Duration::from_millis(contacts.replication.timing.heartbeat_ms);
-        heard.max(self.since_quorum_contact().unwrap_or_default().saturating_sub(heartbeat))
+        let silence = self.since_quorum_contact().unwrap_or_else(|| contacts.replication.started.elapsed());
+        heard.max(silence.saturating_sub(heartbeat))
     }
 
     /// The progress of each member, this one included. Only a leader knows it.
@@ -177,7 +180,7 @@ impl Handle {
         }
         let own_id = self.identity().node_id;
         let applied = self.progress().borrow().index();
-        let apply_wait_ms = millis(replication.wait_after(status.term, applied));
+        let apply_wait_ms = millis(replication.wait_after(applied));
         let mut members = followers(replication, &status, own_id);
         members.push((own_id, v1::Replication { apply_wait_ms, ..Default::default() }));
         members

@@ -45,7 +45,7 @@ use crate::{
 pub struct GrpcOptions {
     /// Largest message in either direction, in bytes.
     pub message_bytes_max: usize,
-    /// How long connecting may take.
+    /// How long connecting may take, without the handshake of TLS.
     pub connect_timeout: Duration,
     /// An HTTP/2 ping is sent after this much silence; a connection that does not answer for as long again is
     /// given up, unless it carries bulk data.
@@ -115,20 +115,24 @@ impl GrpcTransport {
             .http2_max_local_error_reset_streams(None)
             .initial_stream_window_size(stream_window)
             .initial_connection_window_size(connection_window);
-        let timeout = self.options.connect_timeout;
+        // A handshake that has begun is a transfer like any other.
+        let timeout = self.options.connect_timeout + STANDSTILL_MAX;
         let keep_alive = self.options.keep_alive;
         let traffic = self.traffic.with(target.node_id);
         let watchdog = move || Dialled::new(lane, Arc::clone(&traffic), keep_alive);
         // After a partition, TCP may wait as long as the partition lasted before it retransmits; a new connection does not.
         let unacknowledged_max = if lane.carries_bulk() { STANDSTILL_MAX } else { UNACKNOWLEDGED_MIN };
-        let unacknowledged_max = unacknowledged_max.max(keep_alive / 2);
+        let timeouts = socket::Timeouts {
+            connect: self.options.connect_timeout,
+            acknowledge: unacknowledged_max.max(keep_alive / 2),
+        };
         let channel = match self.options.certificates.clone() {
             Some(certificates) => {
                 endpoint.connect_with_connector_lazy(connector(timeout, move |target: Uri| {
                     let certificates = certificates.clone();
                     let watchdog = watchdog.clone();
                     async move {
-                        Ok(Watched::new(certificates.connect(&target, unacknowledged_max).await?, watchdog()))
+                        Ok(Watched::new(certificates.connect(&target, timeouts).await?, watchdog()))
                     }
                 }))
             }
@@ -136,7 +140,7 @@ impl GrpcTransport {
                 endpoint.connect_with_connector_lazy(connector(timeout, move |target: Uri| {
                     let watchdog = watchdog.clone();
                     async move {
-                        Ok(Watched::new(socket::connect(&target, unacknowledged_max).await?, watchdog()))
+                        Ok(Watched::new(socket::connect(&target, timeouts).await?, watchdog()))
                     }
                 }))
             }

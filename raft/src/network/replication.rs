@@ -113,26 +113,22 @@ impl Follower {
 struct Term {
     number: u64,
     began: Instant,
-    /// Where the log has ended at different times, ascending. The first end that a member lacks dates its lag.
-    log_ends: VecDeque<(Instant, u64)>,
     followers: BTreeMap<NodeId, Follower>,
 }
 
 impl Term {
     fn new(number: u64) -> Self {
-        Self { number, began: Instant::now(), log_ends: VecDeque::new(), followers: BTreeMap::new() }
-    }
-
-    /// How long the entry after `index` has been in the log at least; zero if there is none.
-    fn wait_after(&self, index: u64) -> Duration {
-        let first_lacking = self.log_ends.iter().find(|(_, end)| *end > index);
-        first_lacking.map_or(Duration::ZERO, |(at, _)| at.elapsed())
+        Self { number, began: Instant::now(), followers: BTreeMap::new() }
     }
 }
 
 /// The progress of the members under this member's latest leadership.
 pub(crate) struct Replication {
     pub(crate) timing: Timing,
+    pub(crate) started: Instant,
+    /// Where the log has ended at different times, ascending. The first end that a member lacks dates its lag. Followers keep them
+    /// too, so that a new leader knows how old a lag is.
+    log_ends: Mutex<VecDeque<(Instant, u64)>>,
     term: Mutex<Term>,
     /// The members that have lost entries which they had acknowledged. Ids are not reused, so this outlasts the term.
     reverted: Mutex<BTreeSet<NodeId>>,
@@ -157,6 +153,8 @@ impl Replication {
     pub(crate) fn new(timing: Timing) -> Self {
         Self {
             timing,
+            started: Instant::now(),
+            log_ends: Mutex::default(),
             term: Mutex::new(Term::new(0)),
             reverted: Mutex::default(),
             warnings: Mutex::default(),
@@ -177,11 +175,10 @@ impl Replication {
         Some(MutexGuard::map(self.term(term)?, |term| term.followers.entry(member).or_default()))
     }
 
-    /// Records that the log ends at `index` now. The ends up to `reached_by_all` are no longer needed.
-    pub(crate) fn sample_log(&self, term: u64, index: u64, reached_by_all: u64) {
-        let Some(mut term) = self.term(term) else { return };
-        let ends = &mut term.log_ends;
-        ends.retain(|(_, end)| *end > reached_by_all);
+    /// Records that the log ends at `index` now.
+    pub(crate) fn sample_log(&self, index: u64) {
+        let mut ends = self.log_ends.lock();
+        ends.retain(|(_, end)| *end <= index);
         if ends.back().is_none_or(|(_, end)| *end < index) {
             ends.push_back((Instant::now(), index));
         }
@@ -192,9 +189,15 @@ impl Replication {
         }
     }
 
-    /// How long the entry after `index` has been in the log of this leader at least; zero if there is none.
-    pub(crate) fn wait_after(&self, term: u64, index: u64) -> Duration {
-        self.term(term).map_or(Duration::ZERO, |term| term.wait_after(index))
+    /// How long the entry after `index` has been in the log at least; zero if there is none.
+    pub(crate) fn wait_after(&self, index: u64) -> Duration {
+        let first_lacking = self.log_ends.lock().iter().find(|(_, end)| *end > index).copied();
+        first_lacking.map_or(Duration::ZERO, |(at, _)| at.elapsed())
+    }
+
+    /// How long this member has led in `term`.
+    pub(crate) fn has_led(&self, term: u64) -> Duration {
+        self.term(term).map_or(Duration::ZERO, |term| term.began.elapsed())
     }
 
     /// The time since `member` has answered a heartbeat, or since the term began.
@@ -217,8 +220,8 @@ impl Replication {
         let unheard = Follower::default();
         let follower = term.followers.get(&member).unwrap_or(&unheard);
         v1::Replication {
-            wait_ms: millis(term.wait_after(matched)),
-            apply_wait_ms: millis(term.wait_after(follower.applied.unwrap_or(matched))),
+            wait_ms: millis(self.wait_after(matched)),
+            apply_wait_ms: millis(self.wait_after(follower.applied.unwrap_or(matched))),
             silent_ms,
             bytes_per_second: follower.bytes_per_second(RATE_WINDOW),
             is_disk_busy: follower.is_disk_busy,
@@ -293,12 +296,13 @@ mod tests {
     async fn a_long_lag_takes_bounded_memory_and_is_never_overstated() {
         let replication = Replication::new(TIMING);
         for index in 1..=10_000 {
-            replication.sample_log(1, index, 0);
+            replication.sample_log(index);
             sleep(ms(1_000)).await;
         }
-        assert!(replication.term.lock().log_ends.len() <= LOG_ENDS_MAX);
-        let seconds = [0, 5_000, 9_990, 10_000].map(|index| replication.wait_after(1, index).as_secs());
+        assert!(replication.log_ends.lock().len() <= LOG_ENDS_MAX);
+        let seconds = [0, 5_000, 9_990, 10_000].map(|index| replication.wait_after(index).as_secs());
         assert!(matches!(seconds, [10_000, 100..=5_000, 10, 0]), "{seconds:?}");
-        assert_eq!(replication.wait_after(2, 0), Duration::ZERO, "a new term begins without a lag");
+        replication.sample_log(9_990);
+        assert_eq!(replication.wait_after(9_990), Duration::ZERO, "the later entries were truncated");
     }
 }

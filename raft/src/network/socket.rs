@@ -53,10 +53,21 @@ pub(super) fn place(target: &Uri) -> io::Result<(&str, u16)> {
     Ok((host.trim_start_matches('[').trim_end_matches(']'), port))
 }
 
-/// A connection to the member at `target`, which ends when sent data stays unacknowledged for `unacknowledged_max`.
-pub(super) async fn connect(target: &Uri, unacknowledged_max: Duration) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(place(target)?).await?;
-    set_options(&stream, unacknowledged_max);
+/// How long TCP may take.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timeouts {
+    /// To make a connection, without the handshake of TLS.
+    pub(super) connect: Duration,
+    /// To acknowledge what was sent.
+    pub(super) acknowledge: Duration,
+}
+
+/// A connection to the member at `target`.
+pub(super) async fn connect(target: &Uri, timeouts: Timeouts) -> io::Result<TcpStream> {
+    let connected = tokio::time::timeout(timeouts.connect, TcpStream::connect(place(target)?)).await;
+    let stream =
+        connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "connecting took too long"))??;
+    set_options(&stream, timeouts.acknowledge);
     Ok(stream)
 }
 

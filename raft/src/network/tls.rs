@@ -227,30 +227,34 @@ impl Certificates {
         let certificates = self.clone();
         service_fn(move |target: Uri| {
             let certificates = certificates.clone();
-            async move { certificates.connect(&target, super::traffic::STANDSTILL_MAX).await.map(TokioIo::new) }
+            async move {
+                certificates
+                    .connect(
+                        &target,
+                        socket::Timeouts { connect: HANDSHAKE_TIMEOUT, acknowledge: HANDSHAKE_TIMEOUT },
+                    )
+                    .await
+                    .map(TokioIo::new)
+            }
         })
     }
 
     /// A connection to the member at `target`, if each trusts the other.
-    pub(super) async fn connect(
-        &self,
-        target: &Uri,
-        unacknowledged_max: Duration,
-    ) -> io::Result<ClientStream> {
-        match self.connect_encrypted(target, unacknowledged_max).await {
+    pub(super) async fn connect(&self, target: &Uri, timeouts: socket::Timeouts) -> io::Result<ClientStream> {
+        match self.connect_encrypted(target, timeouts).await {
             Ok(stream) => Ok(Either::Left(stream)),
             Err(error) if self.are_optional && does_not_encrypt(&error) => {
-                socket::connect(target, unacknowledged_max).await.map(Either::Right)
+                socket::connect(target, timeouts).await.map(Either::Right)
             }
             Err(error) => Err(io::Error::new(error.kind(), untrusted(error))),
         }
     }
 
-    async fn connect_encrypted(&self, target: &Uri, unacknowledged_max: Duration) -> io::Result<Encrypted> {
+    async fn connect_encrypted(&self, target: &Uri, timeouts: socket::Timeouts) -> io::Result<Encrypted> {
         let (host, _) = socket::place(target)?;
         let name = ServerName::try_from(host.to_owned())
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-        let stream = socket::connect(target, unacknowledged_max).await?;
+        let stream = socket::connect(target, timeouts).await?;
         let connector = TlsConnector::from(Arc::clone(&self.loaded.load().client));
         let connected = async {
             let mut stream = BufReader::new(connector.connect(name, stream).await?);

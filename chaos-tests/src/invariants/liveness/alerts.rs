@@ -8,7 +8,7 @@ const RULES: &str = include_str!("../../../../deploy/grafana/alerts.yaml");
 /// The names of the metrics about replication begin with one of these.
 const SUBJECTS: [&str; 2] = ["tidemark_in_quorum", "tidemark_raft_"];
 
-/// An alert whose expression is `METRIC OPERATOR NUMBER`, perhaps with `max … (METRIC)` on the left.
+/// An alert whose expression is `METRIC OPERATOR NUMBER`, perhaps with `max … (METRIC)` or `min … (METRIC)` on the left.
 struct Rule<'a> {
     name: &'a str,
     metric: &'a str,
@@ -21,8 +21,12 @@ impl<'a> Rule<'a> {
     fn parse(name: &'a str, expression: &'a str) -> Option<Self> {
         let (rest, threshold) = expression.rsplit_once(' ')?;
         let (left, operator) = rest.rsplit_once(' ')?;
-        // A maximum exceeds a threshold if one of its series does.
-        let metric = if left.starts_with("max") { left.rsplit_once('(')?.1.strip_suffix(')')? } else { left };
+        // A maximum exceeds a threshold if one of its series does. For a minimum, see `needs_all_nodes`.
+        let metric = if left.starts_with("max") || left.starts_with("min") {
+            left.rsplit_once('(')?.1.strip_suffix(')')?
+        } else {
+            left
+        };
         let holds = match operator {
             "==" => f64::eq,
             ">" => f64::gt,
@@ -44,6 +48,12 @@ impl<'a> Rule<'a> {
 /// The names of the alerts about replication that a node raises with this page of `/metrics`.
 pub fn raised_alerts(metrics: &str) -> Vec<String> {
     raised_by_rules(RULES, metrics)
+}
+
+/// Whether the alert `name` takes the minimum over all nodes, and so fires only if each of them raises it.
+pub(super) fn needs_all_nodes(name: &str) -> bool {
+    let rule = RULES.split("- alert: ").find(|text| text.lines().next() == Some(name));
+    rule.is_some_and(|text| text.contains("expr: min"))
 }
 
 pub(super) fn raised_by_rules(rules: &str, metrics: &str) -> Vec<String> {

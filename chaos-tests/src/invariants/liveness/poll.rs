@@ -110,9 +110,13 @@ impl Poll {
         self.all_running(|account| account.is_ready == Some(true))
     }
 
-    /// Whether every node that runs was scraped, and none has raised an alert.
+    /// Whether every node that runs was scraped, and no alert fires.
     pub(super) fn alerts_are_quiet(&self) -> bool {
-        self.all_running(|account| account.alerts.as_ref().is_some_and(Vec::is_empty))
+        let scraped = self.nodes.values().filter_map(|account| account.alerts.as_ref());
+        let fires = |name: &String| {
+            !super::alerts::needs_all_nodes(name) || scraped.clone().all(|alerts| alerts.contains(name))
+        };
+        self.all_running(|account| account.alerts.as_ref().is_some_and(|alerts| !alerts.iter().any(fires)))
     }
 
     /// Whether some node has responded in any way, and `holds` for all that have.

@@ -137,6 +137,22 @@ fn leaders_that_all_fare_alike_abstain_ever_more_rarely() {
     .unwrap();
 }
 
+#[test]
+fn a_new_leader_knows_how_long_a_member_has_lagged() {
+    each_seed(async |cluster, leader| {
+        let [lagging, successor] = others(cluster, leader)[..] else { panic!("there are three nodes") };
+        cluster.network.narrow(lagging, [leader, successor], Narrow::BlackHole);
+        assert!(append_large(cluster, leader, TWO_PACKETS_BYTES, SECOND).await);
+        sleep(15 * SECOND).await;
+        node(cluster, leader).raft.hand_over(successor, Instant::now() + SECOND).await.unwrap();
+        sleep(SECOND * 3 / 2).await;
+        let info = node(cluster, successor).api.cluster_info().await;
+        let problems = tidemark_proto::text::health::problems(&info, 0);
+        let expected = format!("node {lagging} lacks the entries of the last 16s");
+        assert!(problems.iter().any(|problem| problem.what.starts_with(&expected)), "{problems:?}");
+    });
+}
+
 /// A frozen leader once cost 1.9 s, and its fenced duties 4.8 s.
 #[test]
 fn a_silent_leader_and_its_fenced_duties_are_replaced_quickly() {

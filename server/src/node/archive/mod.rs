@@ -126,7 +126,6 @@ fn invalid(why: impl Display) -> io::Error {
 }
 
 fn check_size(bytes: u64, bytes_max: u64) -> io::Result<()> {
-    let why =
-        || invalid(format!("it has {bytes} bytes, more than any node writes"));
+    let why = || invalid(format!("it has {bytes} bytes, more than any node writes"));
     (bytes <= bytes_max).then_some(()).ok_or_else(why)
 }
