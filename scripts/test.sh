@@ -230,7 +230,7 @@ breaks_rule() { # pattern fault nemesis arguments
     finds_problems run --workload decisions --nemesis "$3" --time 1 --engine sqlite --fault "$2" "${@:4}" >"$printed" &&
         grep "^PROBLEM: round 1: $1" "$printed" || { cat "$printed"; return 1; }
 }
-progress_fault() { breaks_rule "progress: .*no append was acknowledged" deadline-ends-moving-transfer slow-link --cargo append; }
+progress_fault() { breaks_rule "progress: .*an append of .* had not succeeded" deadline-ends-moving-transfer slow-link --cargo append; }
 truth_fault() { breaks_rule "truth: .*nothing had been committed" status-ignores-waiting black-hole-quorum; }
 races() { "$built/chaos" racers --rounds 10 --kills 2 --engine "$1"; }
 relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --nats "$2"; }
