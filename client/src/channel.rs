@@ -1,6 +1,7 @@
 //! The way to one node: encrypted or not, to the client's cluster only, and with its credentials on every call.
 
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -52,8 +53,20 @@ struct Target {
     is_private: bool,
     pin: Arc<Pin>,
     is_configured: bool,
-    /// Each attempt with an upload holds a clone.
-    uploads: Arc<()>,
+    /// The size of all uploads that wait for their responses.
+    upload_bytes: AtomicUsize,
+}
+
+/// Counts an upload until it is dropped.
+pub(crate) struct Upload {
+    target: Arc<Target>,
+    bytes: usize,
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        self.target.upload_bytes.fetch_sub(self.bytes, Relaxed);
+    }
 }
 
 impl Channel {
@@ -67,12 +80,15 @@ impl Channel {
     }
 
     /// Counts a request as an upload while the result is kept, if it is that large.
-    pub(crate) fn uploading(&self, bytes: usize) -> Option<Arc<()>> {
-        (bytes > UPLOAD_BYTES_MIN).then(|| Arc::clone(&self.target.uploads))
+    pub(crate) fn uploading(&self, bytes: usize) -> Option<Upload> {
+        (bytes > UPLOAD_BYTES_MIN).then(|| {
+            self.target.upload_bytes.fetch_add(bytes, Relaxed);
+            Upload { target: Arc::clone(&self.target), bytes }
+        })
     }
 
-    pub(crate) fn has_upload(&self) -> bool {
-        self.target.has_upload()
+    pub(crate) fn upload_bytes(&self) -> usize {
+        self.target.upload_bytes.load(Relaxed)
     }
 
     async fn send(self, request: Request<Body>) -> Result<Response<Body>, Status> {
@@ -106,7 +122,7 @@ impl Service<Request<Body>> for Channel {
 
 impl Target {
     fn has_upload(&self) -> bool {
-        Arc::strong_count(&self.uploads) > 1
+        self.upload_bytes.load(Relaxed) > 0
     }
 
     fn tls(&self) -> Option<Arc<ClientConfig>> {
@@ -285,7 +301,7 @@ impl Connector {
             is_private,
             pin: Arc::clone(pin),
             is_configured: self.options.addresses.iter().any(|configured| bare(configured) == bare_address),
-            uploads: Arc::default(),
+            upload_bytes: AtomicUsize::new(0),
         };
         Ok(Channel { target: Arc::new(target), pool: Arc::default() })
     }

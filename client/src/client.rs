@@ -14,7 +14,6 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status};
 
 use crate::builder::ClientBuilder;
-use crate::connection::silence::UPLOAD_BYTES_MIN;
 use crate::credentials::Credentials;
 use crate::error::Error;
 use crate::facts::states::States;
@@ -22,7 +21,7 @@ use crate::index_advice::Explained;
 use crate::multiplexed::no_answer;
 use crate::node::{Node, attempt, within};
 use crate::options::{Discovery, Options};
-use crate::retry::{Attempts, Failure, timeout_for};
+use crate::retry::{Attempts, Failure, timeout_for, upload_time};
 use crate::spans::ContextSource;
 use crate::topology::Topology;
 use crate::turns::Turns;
@@ -220,7 +219,7 @@ impl Client {
 
     /// By how much an attempt that sends this many bytes may outlast its deadline. A small request may wait behind an upload.
     pub(crate) fn upload_grace(&self, node: &Node, bytes: usize) -> Duration {
-        if bytes > UPLOAD_BYTES_MIN || node.has_upload() { self.transfer_grace() } else { Duration::ZERO }
+        upload_time(bytes + node.upload_bytes()).min(self.transfer_grace())
     }
 
     /// By how much a transfer that moves may outlast the timeout of its call.

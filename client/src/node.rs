@@ -86,8 +86,8 @@ impl Node {
         self.channel.clone()
     }
 
-    pub(crate) fn has_upload(&self) -> bool {
-        self.channel.has_upload()
+    pub(crate) fn upload_bytes(&self) -> usize {
+        self.channel.upload_bytes()
     }
 
     /// The cluster that calls to this node are meant for.

@@ -150,13 +150,20 @@ impl Attempts {
     }
 }
 
-/// The timeout of an attempt that sends this many bytes. An upload has none, unless the application has chosen one: on a slow
-/// link, each new attempt would begin it again.
+/// The timeout of an attempt that sends this many bytes. An upload gets its time on top, unless the application has chosen the
+/// timeout: otherwise each new attempt would begin it again.
 pub(crate) fn timeout_for(bytes: usize, attempt_timeout: Duration) -> Duration {
-    if bytes > UPLOAD_BYTES_MIN && attempt_timeout == ATTEMPT_TIMEOUT {
-        Duration::MAX
+    if attempt_timeout == ATTEMPT_TIMEOUT { attempt_timeout + upload_time(bytes) } else { attempt_timeout }
+}
+
+/// How long an upload may take over the slowest link. There has to be a bound, because a proxy may answer the pings for a node
+/// that hangs.
+pub(crate) fn upload_time(bytes: usize) -> Duration {
+    const SLOWEST_BYTES_PER_SECOND: u64 = 32 << 10;
+    if bytes > UPLOAD_BYTES_MIN {
+        Duration::from_secs(bytes as u64 / SLOWEST_BYTES_PER_SECOND)
     } else {
-        attempt_timeout
+        Duration::ZERO
     }
 }
 
@@ -270,5 +277,13 @@ mod tests {
             attempts.next_pause(Failure::Refused(ApiError::NoQuorum)).expect("it is repeated");
             assert!(attempts.may_have_been_done());
         }
+    }
+
+    /// An upload once had no timeout at all, and hung behind a proxy that answered the pings for a frozen node.
+    #[test]
+    fn an_upload_gets_the_time_of_the_slowest_link_unless_the_timeout_was_chosen() {
+        let seconds = |bytes, timeout| timeout_for(bytes, timeout).as_secs();
+        assert_eq!([1_000, 100_000, 7_000_000].map(|bytes| seconds(bytes, ATTEMPT_TIMEOUT)), [10, 13, 223]);
+        assert_eq!(seconds(7_000_000, Duration::from_secs(2)), 2);
     }
 }

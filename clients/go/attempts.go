@@ -56,11 +56,14 @@ func (a *attempts) unary(ctx context.Context, c call, request, response proto.Me
 	return a.repeat(ctx, func(ctx context.Context, n *node) error { return n.unary(ctx, c, encoded, response) })
 }
 
-// allowFor gives an upload all the time of its call, unless the application has chosen the timeout of attempts. On a slow
-// link, each new attempt would begin it again.
+// slowestBytesPerSecond is the rate of the slowest link that an upload allows for.
+const slowestBytesPerSecond = 32 << 10
+
+// allowFor adds the time of an upload over the slowest link to each attempt, unless the application has chosen their timeout.
+// Otherwise each new attempt would begin the upload again.
 func (a *attempts) allowFor(requestBytes int) {
 	if requestBytes > minUploadBytes && a.attemptTimeout == defaultAttemptTimeout {
-		a.attemptTimeout = time.Until(a.deadline)
+		a.attemptTimeout += time.Duration(requestBytes/slowestBytesPerSecond) * time.Second
 	}
 }
 

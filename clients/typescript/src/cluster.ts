@@ -17,6 +17,8 @@ import { backoff, flushed, now, sleep, within } from "./waiting.js";
 const CONNECT_PAUSE_MS = 100;
 /** A stream that has stayed open for this long has worked, even if it had nothing to say. */
 const WORKED_AFTER_MS = 1000;
+/** The rate of the slowest link that an upload allows for. */
+const SLOWEST_BYTES_PER_SECOND = 32 << 10;
 const PAUSE_FIRST_MS = 20;
 /** Short enough that a save lands soon after an election, which takes about a second. */
 const PAUSE_MAX_MS = 250;
@@ -82,6 +84,7 @@ export class Attempts {
   mayBeWritten = false;
   /** One attempt may take all the time of the call. */
   isLong = false;
+  private uploadMs = 0;
   private readonly signal: AbortSignal | undefined;
   private failures = 0;
   private hasRenewed = false;
@@ -111,11 +114,13 @@ export class Attempts {
   }
 
   /**
-   * Gives an upload all the time of its call, unless the application has chosen the timeout of attempts. On a slow
-   * link, each new attempt would begin it again.
+   * Adds the time of an upload over the slowest link to each attempt, unless the application has chosen their timeout.
+   * Otherwise each new attempt would begin the upload again.
    */
   allowFor(request: Uint8Array): void {
-    this.isLong ||= request.length > UPLOAD_BYTES_MIN && this.cluster.settings.attemptTimeoutMs === ATTEMPT_TIMEOUT_MS;
+    if (request.length > UPLOAD_BYTES_MIN && this.cluster.settings.attemptTimeoutMs === ATTEMPT_TIMEOUT_MS) {
+      this.uploadMs = 1000 * Math.floor(request.length / SLOWEST_BYTES_PER_SECOND);
+    }
   }
 
   /** Tries one node after the other. */
@@ -138,7 +143,8 @@ export class Attempts {
     this.cluster.enter();
     const marginMs = this.failures > 0 ? TIMER_EARLY_MS : 0;
     if (now() + marginMs >= this.deadline) throw new UnavailableError(this.last);
-    return this.isLong ? this.deadline : Math.min(this.deadline, now() + this.cluster.settings.attemptTimeoutMs);
+    const timeoutMs = this.cluster.settings.attemptTimeoutMs + this.uploadMs;
+    return this.isLong ? this.deadline : Math.min(this.deadline, now() + timeoutMs);
   }
 
   /** Waits before the next attempt, or throws a final answer. */

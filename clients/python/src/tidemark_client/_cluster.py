@@ -13,7 +13,7 @@ from tidemark_client._channel import Connector
 from tidemark_client._credentials import Metadata
 from tidemark_client._errors import ApiError, ClosedError, UnavailableError
 from tidemark_client._failure import Again, Failure, Outcome, backoff
-from tidemark_client._link import UPLOAD_BYTES_MIN
+from tidemark_client._link import SLOWEST_BYTES_PER_SECOND, UPLOAD_BYTES_MIN
 from tidemark_client._node import Node
 from tidemark_client._options import ATTEMPT_TIMEOUT, Options, check_timeout
 from tidemark_client._states import States
@@ -102,6 +102,7 @@ class Attempts:
     # Defaults of the class, because most calls end before they need any of them.
     may_be_written = False
     is_long = False
+    _upload_seconds = 0
     """One attempt may take all the time of the call."""
     _failures = 0
     _has_renewed = False
@@ -128,12 +129,12 @@ class Attempts:
                 return answer
 
     def allow_for(self, request: bytes) -> None:
-        """Gives an upload all the time of its call, unless the application has chosen the timeout of attempts.
+        """Adds the time of an upload over the slowest link to each attempt, unless the application has set that.
 
-        On a slow link, each new attempt would begin it again.
+        Otherwise each new attempt would begin the upload again.
         """
         if len(request) > UPLOAD_BYTES_MIN and self._cluster.options.attempt_timeout == ATTEMPT_TIMEOUT:
-            self.is_long = True
+            self._upload_seconds = len(request) // SLOWEST_BYTES_PER_SECOND
 
     def next_deadline(self) -> float:
         """Raises if there is no next attempt."""
@@ -142,7 +143,8 @@ class Attempts:
         now = monotonic()
         if now >= self.deadline:
             raise UnavailableError(self._last) from None
-        return self.deadline if self.is_long else min(self.deadline, now + self._cluster.options.attempt_timeout)
+        timeout = self._cluster.options.attempt_timeout + self._upload_seconds
+        return self.deadline if self.is_long else min(self.deadline, now + timeout)
 
     async def failed(self, node: Node, failure: Failure) -> None:
         """Waits before the next attempt, or raises a final answer."""

@@ -30,6 +30,8 @@ PING_TIMEOUT = 1.75
 SUSPICION = 0.2
 # A larger request is an upload: on a slow link it may hold pings up, and outlast the timeout of an attempt.
 UPLOAD_BYTES_MIN = 64 << 10
+# The rate of the slowest link that an upload allows for.
+SLOWEST_BYTES_PER_SECOND = 32 << 10
 # Pings that reach the node suggest a download, but do not prove it. They count for this long after a message.
 _DOWNLOAD_MAX = 60.0
 _LATENESS_MAX = 0.25

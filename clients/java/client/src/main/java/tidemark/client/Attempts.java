@@ -14,6 +14,8 @@ import tidemark.v1.Reason;
 
 /** The attempts of one call, or those of a stream since it broke. */
 final class Attempts {
+  private static final int SLOWEST_BYTES_PER_SECOND = 32 << 10;
+
   private static final long PAUSE_FIRST_MS = 20;
 
   /** Short enough that a save lands soon after an election, which takes about a second. */
@@ -33,6 +35,8 @@ final class Attempts {
   /** One attempt may take all the time of the call. */
   boolean isLong;
 
+  private long uploadMs;
+
   private final Cluster cluster;
   private final Bond bond;
   private int failures;
@@ -47,13 +51,14 @@ final class Attempts {
   }
 
   /**
-   * Gives an upload all the time of its call, unless the application has chosen the timeout of
-   * attempts. On a slow link, each new attempt would begin it again.
+   * Adds the time of an upload over the slowest link to each attempt, unless the application has
+   * chosen their timeout. Otherwise each new attempt would begin the upload again.
    */
   void allowFor(int requestBytes) {
-    isLong |=
-        requestBytes > Pool.UPLOAD_BYTES_MIN
-            && cluster.settings.attemptTimeoutMs() == Options.ATTEMPT_TIMEOUT_MS;
+    boolean isDefault = cluster.settings.attemptTimeoutMs() == Options.ATTEMPT_TIMEOUT_MS;
+    if (requestBytes > Pool.UPLOAD_BYTES_MIN && isDefault) {
+      uploadMs = 1000L * (requestBytes / SLOWEST_BYTES_PER_SECOND);
+    }
   }
 
   /** Tries one node after the other, until {@code result} is done. */
@@ -88,7 +93,8 @@ final class Attempts {
     if (now() >= deadline) {
       throw new UnavailableException(last == null ? null : last.exception());
     }
-    long end = isLong ? deadline : Math.min(deadline, now() + cluster.settings.attemptTimeoutMs());
+    long timeoutMs = cluster.settings.attemptTimeoutMs() + uploadMs;
+    long end = isLong ? deadline : Math.min(deadline, now() + timeoutMs);
     return new Attempt(end, bond, headers, call);
   }
 
