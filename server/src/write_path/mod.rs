@@ -194,7 +194,7 @@ impl WritePath {
         }
         if let WriteRequest::Append(request) = work
             && request.idempotency.is_some()
-            && let Some(answer) = self.look_up_key(&request, deadline).await?
+            && let Some(answer) = self.look_up_key(&request, deadline).await
         {
             return Ok(answer);
         }
@@ -212,24 +212,21 @@ impl WritePath {
         if self.leading().borrow().is_none() {
             return Err(SubmitError::NotLeader);
         }
-        self.look_up_key(request, deadline).await
+        Ok(self.look_up_key(request, deadline).await)
     }
 
     /// The answer that the idempotency key of `request` decides by itself, if any.
-    async fn look_up_key(
-        &self,
-        request: &AppendRequest,
-        deadline: Instant,
-    ) -> Result<Option<WriteAnswer>, SubmitError> {
+    async fn look_up_key(&self, request: &AppendRequest, deadline: Instant) -> Option<WriteAnswer> {
         let key_alone = AppendRequest { context: None, ..request.clone() };
-        Ok(match self.check_history(key_alone, deadline).await? {
+        // It searches nothing, so it does not queue behind the long checks.
+        match self.inner.history.lanes.check_alone(Arc::new(key_alone), deadline).await.0 {
             Some(HistoryCheck::Recorded(outcome)) => Some(WriteAnswer::Append(outcome)),
             // The key was not looked up. The node asks again with the current schemas.
             Some(HistoryCheck::Rejected(outdated @ AppendRejection::BoundaryRecreated { .. })) => {
                 Some(WriteAnswer::Append(AppendOutcome::Rejected(outdated)))
             }
             _ => None,
-        })
+        }
     }
 
     /// Checks the context of `request` against the history by itself, for it takes long. `None`: the database cannot be read.

@@ -97,6 +97,15 @@ impl Lanes {
     ) -> Result<(Option<HistoryCheck>, ScanLimit), SubmitError> {
         let permit = tokio::time::timeout_at(deadline, self.long.acquire()).await;
         let _permit = permit.map_err(|_| SubmitError::Expired)?.map_err(|_| SubmitError::Stopping)?;
+        Ok(self.check_alone(request, deadline).await)
+    }
+
+    /// Checks `request` at once, on a thread and a snapshot of its own. `None`: the database cannot be read.
+    pub(in crate::write_path) async fn check_alone(
+        self: &Arc<Self>,
+        request: Arc<AppendRequest>,
+        deadline: Instant,
+    ) -> (Option<HistoryCheck>, ScanLimit) {
         let (lanes, now, Options { scan_keys, scan_ms, .. }) =
             (Arc::clone(self), Instant::now(), self.options.clone());
         // No caller waits for a search after the deadline.
@@ -117,7 +126,7 @@ impl Lanes {
             };
             (logged(found), limit)
         };
-        Ok(self.environment.blocking(job).await)
+        self.environment.blocking(job).await
     }
 
     /// Runs `search` in its turn on the long lane, with the budget of one check. `None`: the database cannot be read.
