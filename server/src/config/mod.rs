@@ -126,6 +126,7 @@ impl Config {
         }
         open_telemetry::apply(&mut effective, &sources.environment);
         archive::apply_region(&mut effective, &sources.environment)?;
+        effective.resolve_election_min()?;
         effective.config.validate()?;
         Ok(effective)
     }
@@ -172,6 +173,15 @@ impl Effective {
             }
         }
         Ok(())
+    }
+
+    /// Writes down what the default of `raft.election_min_ms` counts as. The same value is not adjusted if it was given.
+    fn resolve_election_min(&mut self) -> Result<(), ConfigError> {
+        let raft = &mut self.config.raft;
+        if !self.origins.contains_key("raft.election_min_ms") {
+            raft.election_min_ms = raft.effective_election_min_ms();
+        }
+        raft.check_election_min(raft.election_min_ms)
     }
 
     fn apply_environment(&mut self, variables: &[(String, String)]) -> Result<(), ConfigError> {

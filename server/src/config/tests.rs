@@ -168,6 +168,11 @@ fn values_that_do_not_fit_together_are_refused() {
         load(Some(&format!("[raft]\n{earlier}\n")), &[], &[])
             .expect("it was valid with the earlier defaults");
     }
+    let long_heartbeat = load(Some("[raft]\nheartbeat_ms = 200\n"), &[], &[]).unwrap();
+    assert_eq!(long_heartbeat.config.raft.election_min_ms, 1_000);
+    assert!(
+        refused("[raft]\nheartbeat_ms = 250\nelection_min_ms = 400\n").contains("election_min_ms is 400")
+    );
     assert!(refused("[raft]\nheartbeat_ms = 600\n").contains("raft.election_min_ms is 1000"));
     assert!(refused("[raft]\nelection_max_ms = 400\n").contains("raft.election_max_ms"));
     assert!(refused("[raft]\nsegment_bytes = \"1 MiB\"\n").contains("raft.segment_bytes"));

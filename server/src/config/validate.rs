@@ -190,12 +190,7 @@ impl Config {
 
     fn check_raft(&self) -> Result<(), ConfigError> {
         let raft = &self.raft;
-        at_least(
-            "raft.election_min_ms",
-            raft.effective_election_min_ms(),
-            2 * raft.heartbeat_ms + 1,
-            "a follower must miss more than two heartbeats (raft.heartbeat_ms) before it stands for election",
-        )?;
+        raft.check_election_min(raft.effective_election_min_ms())?;
         at_least(
             "raft.election_max_ms",
             raft.election_max_ms,
@@ -308,6 +303,15 @@ impl RaftConfig {
         let is_default = self.election_min_ms == Self::default().election_min_ms;
         let is_too_short = self.election_min_ms <= 2 * self.heartbeat_ms;
         if is_default && is_too_short { ELECTION_MIN_MS_FOR_LONG_HEARTBEATS } else { self.election_min_ms }
+    }
+
+    pub(super) fn check_election_min(&self, election_min_ms: u64) -> Result<(), ConfigError> {
+        at_least(
+            "raft.election_min_ms",
+            election_min_ms,
+            2 * self.heartbeat_ms + 1,
+            "a follower must miss more than two heartbeats (raft.heartbeat_ms) before it stands for election",
+        )
     }
 
     /// The time within which members normally reach each other: half of `election_max_ms`, and at least `election_min_ms`.
