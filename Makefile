@@ -106,6 +106,7 @@ bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and 
 
 measure: release ## Measures and writes the tables of docs/benchmarks.md in about 30 minutes, or prints one (TABLE=growth ARGS=--write)
 	$(if $(filter counts profile,$(TABLE)),@scripts/system-packages.sh perf)
+	$(if $(filter links,$(TABLE)),@scripts/system-packages.sh links)
 	$(if $(filter clients rush projections models,$(TABLE)),scripts/clients.sh build)
 	$(if $(filter rush projections models,$(TABLE)),cargo build --locked --release --workspace --example driver --example projector)
 	RUST_DRIVER=$(abspath $(target_dir))/release/examples/driver benchmarks/measure.py $(or $(TABLE),all) --engine $(engine) $(ARGS)

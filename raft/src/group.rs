@@ -391,15 +391,11 @@ fn assemble<RT: AsyncRuntime>(
         receiver: Arc::clone(&receiver),
         peer_handler: Arc::clone(&peer_handler),
     };
-    let consensus = Arc::new(OpenraftConsensus { raft, members });
-    let stall_monitor =
-        StallMonitor::new(Arc::clone(&consensus) as _, Arc::clone(&contacts), identity.node_id);
-    environment.executor.spawn(stall_monitor.run().boxed());
-    Handle {
+    let handle = Handle {
         inner: Arc::new(Inner {
             identity,
             group_id: options.group_id,
-            consensus,
+            consensus: Arc::new(OpenraftConsensus { raft, members }),
             replica,
             contacts,
             stores,
@@ -415,5 +411,7 @@ fn assemble<RT: AsyncRuntime>(
             receiver,
             snapshot: options.snapshot,
         }),
-    }
+    };
+    environment.executor.spawn(StallMonitor::new(handle.clone()).run().boxed());
+    handle
 }

@@ -207,13 +207,13 @@ fn outage(cluster: &GetClusterInfoResponse) -> Option<Problem> {
             ),
             "Start the others, or repair the network. If they are lost for good, see `tidemark cluster force-new --help`.",
         )
-    } else if leader(cluster).is_none() {
+    } else if leader(cluster).is_none_or(|leader| has_no_successor(leader, cluster)) {
         (
             format!("no leader: an election is under way in term {}", cluster.term),
             "It takes a few seconds. If it lasts, check the network between the voters.",
         )
     } else {
-        let wait_ms = commit_wait_ms(cluster).filter(|wait_ms| *wait_ms >= replication::WAIT_MS)?;
+        let wait_ms = outage_ms(cluster)?;
         (
             format!(
                 "the leader, node {}, has waited {} for a majority",
@@ -226,12 +226,22 @@ fn outage(cluster: &GetClusterInfoResponse) -> Option<Problem> {
     Some(Problem::new(Severity::Outage, what, next))
 }
 
-/// How long the cluster has been unable to commit. A follower may merely be cut off, so without the leader's word the shortest
-/// time counts.
-fn commit_wait_ms(cluster: &GetClusterInfoResponse) -> Option<u64> {
-    match leader(cluster).filter(|leader| leader.role() == Role::Leader) {
-        Some(leader) => leader.commit_wait_ms,
-        None => voters(cluster).1.iter().map(|voter| voter.commit_wait_ms).min()?,
+/// Whether the member that the answering node takes for the leader says that it is none, and no other one says that it is.
+fn has_no_successor(leader: &MemberInfo, cluster: &GetClusterInfoResponse) -> bool {
+    let has_stepped_down = matches!(leader.role(), Role::Follower | Role::Candidate);
+    has_stepped_down && cluster.members.iter().all(|member| member.role() != Role::Leader)
+}
+
+/// How long the cluster has been unable to commit, if that is an outage. A follower may merely be cut off, so without a leader's word
+/// all voters have to say so. One that has seen no commit since its start has no reason to say otherwise.
+fn outage_ms(cluster: &GetClusterInfoResponse) -> Option<u64> {
+    let outage_at = |member: &MemberInfo| {
+        member.commit_wait_ms.filter(|wait_ms| *wait_ms >= member.uptime_ms.clamp(1, replication::WAIT_MS))
+    };
+    let leaders = cluster.members.iter().filter(|member| member.role() == Role::Leader);
+    match leaders.max_by_key(|leader| leader.term) {
+        Some(leader) => outage_at(leader),
+        None => voters(cluster).1.into_iter().map(outage_at).min()?,
     }
 }
 
@@ -341,6 +351,7 @@ fn lag(member: &MemberInfo, leader: &MemberInfo) -> Option<Problem> {
     let apply_wait_ms = progress.map_or(u64::MAX, |progress| progress.apply_wait_ms);
     let is_restarted = member.uptime_ms < leader.uptime_ms / 2;
     let is_overdue = apply_wait_ms >= if is_restarted { RESTART_WAIT_MS } else { replication::WAIT_MS };
+    let tolerated_entries = if is_unknown_to_leader(member, leader) { 0 } else { LAG_ENTRIES };
     let catches_up =
         "It catches up by itself. If the lag grows, check its disk, its processor and its network.";
 
@@ -348,7 +359,7 @@ fn lag(member: &MemberInfo, leader: &MemberInfo) -> Option<Problem> {
         let cause = replication::cause(progress);
         (
             format!(
-                "node {id} lacks the entries of the last {}: {}",
+                "node {id} has not acknowledged the entries of the last {}: {}",
                 duration_ms(progress.wait_ms),
                 cause.what
             ),
@@ -356,13 +367,25 @@ fn lag(member: &MemberInfo, leader: &MemberInfo) -> Option<Problem> {
         )
     } else if is_overdue && unapplied > LAG_ENTRIES {
         (format!("node {id} applies slowly: {} entries are not applied", grouped(unapplied)), catches_up)
-    } else if is_overdue && member.lag_entries > LAG_ENTRIES {
+    } else if is_overdue && member.lag_entries > tolerated_entries {
         let why = if is_restarted { " because it was restarted" } else { "" };
         (format!("node {id} lags by {} entries{why}", grouped(member.lag_entries)), catches_up)
     } else {
         return None;
     };
     Some(Problem::new(Severity::Problem, what, next))
+}
+
+/// Whether a new leader has yet to find out which entries the member has.
+fn is_unknown_to_leader(member: &MemberInfo, leader: &MemberInfo) -> bool {
+    member.replication.is_none() && leader.replication.is_some()
+}
+
+/// Whether the cluster can count on a member for its next commit, as far as the leader has measured that.
+pub fn is_in_step(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> bool {
+    let is_unknown = leader(cluster).is_some_and(|leader| is_unknown_to_leader(member, leader));
+    let is_stalled = member.replication.as_ref().is_some_and(replication::is_stalled);
+    !(is_stalled || is_unknown && member.lag_entries > 0)
 }
 
 fn disk(member: &MemberInfo) -> Option<Problem> {

@@ -1,18 +1,15 @@
 //! Dates the end of the log, warns of members that do not follow, and lets the leader abstain if only its own links keep
 //! the cluster from committing (ADR 064).
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use tidemark_proto::{text::health::replication as text, v1};
 use tidemark_state_machine::seeded;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    handle::{Consensus, Handle, MemberStatus, Role, Status},
-    network::{
-        replication::{Replication, millis},
-        service::Contacts,
-    },
+    handle::{Handle, Leadership, MemberStatus, Role, Status},
+    network::replication::{Replication, millis},
     types::NodeId,
 };
 
@@ -34,42 +31,41 @@ const PAUSE_MIN: Duration = Duration::from_secs(60);
 const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 
 pub(super) struct StallMonitor {
-    consensus: Arc<dyn Consensus>,
-    contacts: Arc<Contacts>,
+    raft: Handle,
     own_id: NodeId,
     /// How long the latest abstention must be past before the next.
     pause: Duration,
 }
 
 impl StallMonitor {
-    pub(super) fn new(consensus: Arc<dyn Consensus>, contacts: Arc<Contacts>, own_id: NodeId) -> Self {
-        Self { consensus, contacts, own_id, pause: Duration::ZERO }
+    pub(super) fn new(raft: Handle) -> Self {
+        Self { own_id: raft.identity().node_id, raft, pause: Duration::ZERO }
     }
 
     pub(super) async fn run(mut self) {
         loop {
             sleep(CHECK_INTERVAL).await;
-            let status = self.consensus.status();
-            self.replication().sample_log(status.last_log_index);
+            let status = self.raft.status();
+            self.record(&status);
             if status.role == Role::Leader {
-                self.record(&status);
                 self.warn(&status);
                 if self.may_abstain() && self.is_cut_off_from_majority(&status) {
                     self.abstain().await;
                 }
-            } else {
-                self.replication().stall.lock().own = Duration::ZERO;
             }
         }
     }
 
     fn replication(&self) -> &Replication {
-        &self.contacts.replication
+        &self.raft.contacts().replication
     }
 
     fn record(&self, status: &Status) {
-        let own = commit_wait(self.replication(), status, self.own_id);
-        self.replication().stall.lock().own = own;
+        self.replication().sample_log(status.last_log_index);
+        let wait = self.raft.commit_wait();
+        let mut stall = self.replication().stall.lock();
+        stall.own = wait;
+        stall.able_at = stall.able_at.max(Instant::now().checked_sub(wait));
     }
 
     fn warn(&self, status: &Status) {
@@ -140,9 +136,7 @@ fn commit_wait(replication: &Replication, status: &Status, own_id: NodeId) -> Du
     let heartbeat = Duration::from_millis(replication.timing.heartbeat_ms);
     let of_majority =
         silences.get(silences.len() / 2).map_or(Duration::ZERO, |silence| silence.saturating_sub(heartbeat));
-    let is_settled = replication.has_led(status.term) >= SETTLING;
-    let of_entry = if is_settled { replication.wait_after(status.committed_index) } else { Duration::ZERO };
-    of_entry.max(of_majority)
+    replication.wait_after(status.committed_index).max(of_majority)
 }
 
 fn followers(replication: &Replication, status: &Status, own_id: NodeId) -> Vec<(NodeId, v1::Replication)> {
@@ -162,13 +156,23 @@ impl Handle {
         if seeded!(StatusIgnoresWaiting) {
             return Duration::ZERO;
         }
+        let replication = &contacts.replication;
+        let stall = *replication.stall.lock();
         if status.role == Role::Leader {
-            return commit_wait(&contacts.replication, &status, self.identity().node_id);
+            // Until its first entry is through, a new leader inherits the wait, so that leaders that come and go hide no outage.
+            let is_ready = matches!(*self.inner.leadership.borrow(), Leadership::Ready { .. });
+            let inherited = if is_ready {
+                Duration::ZERO
+            } else {
+                stall.able_at.unwrap_or(replication.started).elapsed()
+            };
+            return commit_wait(replication, &status, self.identity().node_id).max(inherited);
         }
-        let heard = contacts.replication.stall.lock().heard;
-        let heartbeat = Duration::from_millis(contacts.replication.timing.heartbeat_ms);
-        let silence = self.since_quorum_contact().unwrap_or_else(|| contacts.replication.started.elapsed());
-        heard.max(silence.saturating_sub(heartbeat))
+        let heartbeat = Duration::from_millis(replication.timing.heartbeat_ms);
+        match self.since_quorum_contact() {
+            Some(silence) => stall.heard + silence.saturating_sub(heartbeat),
+            None => replication.started.elapsed(),
+        }
     }
 
     /// The progress of each member, this one included. Only a leader knows it.

@@ -280,7 +280,11 @@ impl<RT: AsyncRuntime> Connection<RT> {
         let mut message = messages::append_request::<RT>(request, self.shared.contacts.own_client_address());
         message.majority_disk_latency_ms = self.shared.contacts.disks.known.lock().announced_ms;
         message.received = Some(traffic.received());
-        message.patience_ms = Some(millis(replication.patience(self.target)));
+        // Until the member has answered once, its distance is not known.
+        let has_answered = replication
+            .follower(replica.term, self.target)
+            .is_some_and(|follower| follower.silence().is_some());
+        message.patience_ms = has_answered.then(|| millis(replication.patience(self.target)));
         message.commit_wait_ms = Some(millis(replication.stall.lock().own));
         message.has_lost_entries = replication.is_reverted(self.target);
         let range = messages::previous_and_last(&message);

@@ -139,9 +139,11 @@ pub(crate) struct Replication {
 /// Whether the cluster commits, as far as this member knows.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Stall {
-    /// While this member leads: how long it has been unable to commit, for its heartbeats.
+    /// How long the cluster has been unable to commit, for this member's heartbeats.
     pub(crate) own: Duration,
-    /// The same from the latest heartbeat of a leader.
+    /// When it was last known to be able to; nothing before the first check.
+    pub(crate) able_at: Option<Instant>,
+    /// How long it has been unable to according to the latest heartbeat of a leader.
     pub(crate) heard: Duration,
     /// When this member last began to abstain.
     pub(crate) abstained_at: Option<Instant>,

@@ -11,7 +11,11 @@ use crate::{
     invariants::liveness::{
         self, Account, Effect, Observed, Part, Poll, Status, Tolerance, Transfer, Trouble,
     },
-    simulation::{cluster::Cluster, run::Failure, trace::Trace},
+    simulation::{
+        cluster::Cluster,
+        run::Failure,
+        trace::{Trace, What},
+    },
     workloads::Nodes,
 };
 
@@ -60,11 +64,15 @@ impl Observer {
 
     /// Judges a run whose clients are not observed. The holders of leases never stop writing, so each new commit counts as an append.
     pub(in crate::simulation) fn judge_by_commits(self) -> Result<(), Failure> {
-        let mut observed = self.observed.lock();
-        let has_committed = |pair: &&[Poll]| pair[1].committed_index() > pair[0].committed_index();
-        observed.acknowledged =
-            observed.polls.windows(2).filter(has_committed).map(|pair| pair[1].during.end).collect();
-        drop(observed);
+        let mut last_index = 0;
+        for step in self.trace.steps() {
+            if let What::Applied(applied) = step.what
+                && applied.index > last_index
+            {
+                last_index = applied.index;
+                self.observed.lock().acknowledged.push(step.at);
+            }
+        }
         self.judge()
     }
 

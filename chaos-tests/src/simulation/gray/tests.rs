@@ -148,7 +148,7 @@ fn a_new_leader_knows_how_long_a_member_has_lagged() {
         sleep(SECOND * 3 / 2).await;
         let info = node(cluster, successor).api.cluster_info().await;
         let problems = tidemark_proto::text::health::problems(&info, 0);
-        let expected = format!("node {lagging} lacks the entries of the last 16s");
+        let expected = format!("node {lagging} has not acknowledged the entries of the last");
         assert!(problems.iter().any(|problem| problem.what.starts_with(&expected)), "{problems:?}");
     });
 }

@@ -140,11 +140,26 @@ fn a_lag_counts_by_its_age_and_has_the_cause_that_was_measured() {
         (Replication { is_refused: true, error: "no".into(), ..waits() }, "it does not accept them (no)"),
         (Replication { silent_ms: 6_000, ..waits() }, "it has not answered the leader for 6s"),
     ] {
-        let expected = format!("Problem: node 2 lacks the entries of the last 7s: {cause}");
+        let expected = format!("Problem: node 2 has not acknowledged the entries of the last 7s: {cause}");
         assert_eq!(of_node_2(progress), [&expected, "writes go on, but no further node may fail"]);
     }
     let lost = of_node_2(Replication { has_lost_entries: true, ..Default::default() });
     assert_eq!(lost[0], "Problem: node 2 has lost entries that it had acknowledged, and has to be replaced");
+}
+
+#[test]
+fn a_member_that_a_new_leader_knows_nothing_of_is_up_to_date_only_without_any_lag() {
+    for (lag_entries, expected) in [(0, HEALTHY), (3, "Problem: node 2 lags by 3 entries")] {
+        let change = |cluster: &mut GetClusterInfoResponse| {
+            cluster.members[1].lag_entries = lag_entries;
+            [0, 2]
+                .into_iter()
+                .for_each(|known| cluster.members[known].replication = Some(Replication::default()));
+        };
+        assert_eq!(said(change)[0], expected);
+        let cluster = three(change);
+        assert_eq!(is_in_step(&cluster.members[1], &cluster), lag_entries == 0);
+    }
 }
 
 #[test]
@@ -165,6 +180,10 @@ fn a_leader_that_waits_for_a_majority_is_an_outage_and_a_follower_that_waits_alo
     assert_eq!(first(true, [4_999, 9_000, 0]), HEALTHY);
     assert_eq!(first(false, [0, 5_000, 9_000]), outage);
     assert_eq!(first(false, [0, 0, 9_000]), "Problem: node 1 is unreachable");
+    let restarted = said(|cluster| {
+        (cluster.members[0].role, cluster.members[0].commit_wait_ms) = (Role::Follower.into(), Some(0))
+    });
+    assert_eq!(restarted[0], "Outage: no leader: an election is under way in term 7");
 }
 
 #[test]

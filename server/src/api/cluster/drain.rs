@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use tidemark_proto::{ApiError, text::health::replication, v1};
+use tidemark_proto::{
+    ApiError,
+    text::health::{self, replication},
+    v1,
+};
 use tidemark_raft::MemberStatus;
 use tokio::time::Instant;
 
@@ -67,8 +71,8 @@ fn check_majority(info: &v1::GetClusterInfoResponse) -> Result<(), String> {
     let is_available = |member: &&v1::MemberInfo| {
         let has_room = member.free_bytes.is_none_or(|free| free >= member.min_free_bytes);
         let is_healthy = member.disk_problem.is_empty() && has_room && member.lag_entries <= LAG_ENTRIES_MAX;
-        let is_stalled = member.replication.as_ref().is_some_and(replication::is_stalled);
-        member.node_id != own_id && member.reachable && !member.draining && is_healthy && !is_stalled
+        let is_in_step = health::is_in_step(member, info);
+        member.node_id != own_id && member.reachable && !member.draining && is_healthy && is_in_step
     };
     match (voters.clone().filter(is_available).count(), voters.count()) {
         (available, all) if available > all / 2 => Ok(()),
