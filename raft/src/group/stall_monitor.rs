@@ -62,10 +62,9 @@ impl StallMonitor {
 
     fn record(&self, status: &Status) {
         self.replication().sample_log(status.last_log_index);
-        let wait = self.raft.commit_wait();
-        let mut stall = self.replication().stall.lock();
-        stall.own = wait;
-        stall.able_at = stall.able_at.max(Instant::now().checked_sub(wait));
+        let own = self.raft.is_ready_leader(status).then(|| self.raft.commit_wait());
+        own.inspect(|wait| self.replication().note_commit_wait(*wait));
+        self.replication().stall.lock().own = own;
     }
 
     fn warn(&self, status: &Status) {
@@ -148,31 +147,25 @@ fn followers(replication: &Replication, status: &Status, own_id: NodeId) -> Vec<
 }
 
 impl Handle {
-    /// How long the cluster has been unable to commit, as far as this member knows. A follower knows what its leader has said last,
-    /// and for how long it has heard nothing since.
+    /// How long the cluster has been unable to commit, as far as this member knows. Only a leader that has applied an entry of its own
+    /// can say that it is able to, so leaders that come and go hide no outage.
     pub fn commit_wait(&self) -> Duration {
-        let contacts = self.contacts();
+        let replication = &self.contacts().replication;
         let status = self.status();
         if seeded!(StatusIgnoresWaiting) {
             return Duration::ZERO;
         }
-        let replication = &contacts.replication;
-        let stall = *replication.stall.lock();
-        if status.role == Role::Leader {
-            // Until its first entry is through, a new leader inherits the wait, so that leaders that come and go hide no outage.
-            let is_ready = matches!(*self.inner.leadership.borrow(), Leadership::Ready { .. });
-            let inherited = if is_ready {
-                Duration::ZERO
-            } else {
-                stall.able_at.unwrap_or(replication.started).elapsed()
-            };
-            return commit_wait(replication, &status, self.identity().node_id).max(inherited);
+        if self.is_ready_leader(&status) {
+            return commit_wait(replication, &status, self.identity().node_id);
         }
         let heartbeat = Duration::from_millis(replication.timing.heartbeat_ms);
-        match self.since_quorum_contact() {
-            Some(silence) => stall.heard + silence.saturating_sub(heartbeat),
-            None => replication.started.elapsed(),
-        }
+        let able_at = replication.stall.lock().able_at;
+        able_at.map_or(replication.started.elapsed(), |at| at.elapsed().saturating_sub(heartbeat))
+    }
+
+    fn is_ready_leader(&self, status: &Status) -> bool {
+        status.role == Role::Leader
+            && *self.inner.leadership.borrow() == Leadership::Ready { term: status.term }
     }
 
     /// The progress of each member, this one included. Only a leader knows it.

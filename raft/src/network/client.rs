@@ -285,7 +285,7 @@ impl<RT: AsyncRuntime> Connection<RT> {
             .follower(replica.term, self.target)
             .is_some_and(|follower| follower.silence().is_some());
         message.patience_ms = has_answered.then(|| millis(replication.patience(self.target)));
-        message.commit_wait_ms = Some(millis(replication.stall.lock().own));
+        message.commit_wait_ms = replication.stall.lock().own.map(millis);
         message.has_lost_entries = replication.is_reverted(self.target);
         let range = messages::previous_and_last(&message);
         // A heartbeat follows the last entry that the member has acknowledged.

@@ -139,12 +139,10 @@ pub(crate) struct Replication {
 /// Whether the cluster commits, as far as this member knows.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Stall {
-    /// How long the cluster has been unable to commit, for this member's heartbeats.
-    pub(crate) own: Duration,
-    /// When it was last known to be able to; nothing before the first check.
+    /// How long this leader has been unable to commit, for its heartbeats. Nothing until it has applied its first entry.
+    pub(crate) own: Option<Duration>,
+    /// When the cluster was last known to be able to commit. Nothing if not since this member started.
     pub(crate) able_at: Option<Instant>,
-    /// How long it has been unable to according to the latest heartbeat of a leader.
-    pub(crate) heard: Duration,
     /// When this member last began to abstain.
     pub(crate) abstained_at: Option<Instant>,
     /// It sends nothing as the leader, and does not campaign.
@@ -242,6 +240,12 @@ impl Replication {
         if self.reverted.lock().insert(member) {
             tracing::error!(member, index, "a member has lost entries that it had acknowledged: replace it");
         }
+    }
+
+    /// Notes that a leader, be it this member, has been unable to commit for `wait`, and no longer.
+    pub(crate) fn note_commit_wait(&self, wait: Duration) {
+        let mut stall = self.stall.lock();
+        stall.able_at = stall.able_at.max(Instant::now().checked_sub(wait));
     }
 
     pub(crate) fn is_abstaining(&self) -> bool {

@@ -321,14 +321,12 @@ impl<RT: AsyncRuntime> Service<RT> {
     /// Takes over what the leader with `vote` has said in a heartbeat that this member has accepted.
     fn follow(&self, vote: Vote, patience_ms: Option<u64>, commit_wait_ms: Option<u64>) {
         let Contacts { suspicion, replication, .. } = &*self.contacts;
-        let is_new = suspicion.patience_with(vote).is_none();
         if let Some(patience_ms) = patience_ms {
             let patience = Duration::from_millis(patience_ms.max(replication.timing.election_min_ms));
             *suspicion.announced.lock() = Some((vote, patience));
         }
-        // A leader of an earlier release says nothing, and what the one before it has said no longer holds.
-        if is_new || commit_wait_ms.is_some() {
-            replication.stall.lock().heard = Duration::from_millis(commit_wait_ms.unwrap_or(0));
+        if let Some(wait_ms) = commit_wait_ms {
+            replication.note_commit_wait(Duration::from_millis(wait_ms));
         }
     }
 
@@ -373,18 +371,15 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         if self.contacts.is_reverted.is_cancelled() {
             return Err(PeerError::Refused("it has lost entries that it had acknowledged".to_owned()));
         }
-        let peer::AppendEntriesRequest {
-            received,
-            patience_ms,
-            commit_wait_ms,
-            majority_disk_latency_ms,
-            ..
-        } = request;
+        let peer::AppendEntriesRequest { received, patience_ms, commit_wait_ms, .. } = request;
         let request = Self::read_request(&self.contacts, request)?;
         let vote = request.vote;
+        // An earlier release does not say whether it commits, so its heartbeats count as a yes.
+        let is_of_earlier_release = received.is_none() && request.leader_commit.is_some();
+        let commit_wait_ms = commit_wait_ms.or(is_of_earlier_release.then_some(0));
         let traffic = self.contacts.traffic.with(vote.leader_id().voted_for);
-        // The rounds of the read barrier carry no figures. An earlier release sends only the latency.
-        if received.is_some() || majority_disk_latency_ms.is_some() {
+        // The rounds of the read barrier carry neither.
+        if received.is_some() || is_of_earlier_release {
             traffic.learn(received, Duration::from_millis(self.raft.config().election_timeout_max));
         }
         let answering = Answering::begin(&self.contacts);
