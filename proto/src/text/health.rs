@@ -324,6 +324,12 @@ fn replica(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<Prob
         problem(what, "The leader sends one by itself.")
     } else if let Some(lag) = lag(member, leader) {
         Some(lag)
+    } else if let Some(lacking) = lacking_entries(member, cluster).filter(|_| !leader.reachable) {
+        let what = format!(
+            "node {id} lacks committed entries ({}), and the leader cannot be asked why",
+            grouped(lacking)
+        );
+        problem(what, "Check the network between it and the leader.")
     } else if member.role() == Role::Candidate {
         let next = format!("Check the network from node {} to {}.", leader.node_id, member.peer_address);
         problem(format!("node {id} stands for election: it does not hear the leader"), &next)
@@ -374,6 +380,12 @@ fn lag(member: &MemberInfo, leader: &MemberInfo) -> Option<Problem> {
         return None;
     };
     Some(Problem::new(Severity::Problem, what, next))
+}
+
+/// How many entries a member lacks that another one knows to be committed, if any.
+fn lacking_entries(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<u64> {
+    let committed = cluster.members.iter().map(|other| other.committed_index).max()?;
+    committed.checked_sub(member.last_log_index).filter(|lacking| *lacking > 0)
 }
 
 /// Whether a new leader has yet to find out which entries the member has.

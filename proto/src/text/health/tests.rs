@@ -163,6 +163,15 @@ fn a_member_that_a_new_leader_knows_nothing_of_is_up_to_date_only_without_any_la
 }
 
 #[test]
+fn a_lag_is_named_although_the_leader_does_not_respond() {
+    let said = said(|cluster| {
+        cluster.members[0].reachable = false;
+        cluster.members[1].last_log_index -= 3;
+    });
+    assert_eq!(said[1], "Problem: node 2 lacks committed entries (3), and the leader cannot be asked why");
+}
+
+#[test]
 fn a_leader_that_waits_for_a_majority_is_an_outage_and_a_follower_that_waits_alone_is_not() {
     let first = |is_leader_reachable: bool, waits_ms: [u64; 3]| {
         let said = said(|cluster| {
