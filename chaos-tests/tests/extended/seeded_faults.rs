@@ -76,7 +76,7 @@ fn a_basis_that_ignores_the_cut_lets_a_stale_decision_commit() {
 
 #[test]
 fn a_frontier_that_is_one_event_ahead_hides_that_event() {
-    caught(59, &["frontier-late"], &["contexts_held"]);
+    caught(74, &["frontier-late"], &["contexts_held"]);
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn a_conflict_without_a_barrier_comes_from_a_state_that_is_too_old() {
 
 #[test]
 fn a_read_that_joins_a_running_round_is_stale() {
-    caught(110, &["read-joins-running-round"], &["linearizable_reads", "latest_linearizable"]);
+    caught(115, &["read-joins-running-round"], &["linearizable_reads", "latest_linearizable"]);
 }
 
 #[test]
@@ -197,12 +197,12 @@ fn a_lease_that_is_granted_twice_contradicts_its_holder() {
 
 #[test]
 fn a_renewal_under_an_epoch_that_is_over_is_found() {
-    caught(19, &["any-epoch-renews"], &["lease_linearizable"]);
+    caught(27, &["any-epoch-renews"], &["lease_linearizable"]);
 }
 
 #[test]
 fn what_an_old_holder_still_sends_is_taken_without_a_fence() {
-    caught(6, &["no-fence"], &["fenced_effects"]);
+    caught(8, &["no-fence"], &["fenced_effects"]);
 }
 
 #[test]
@@ -289,7 +289,7 @@ fn a_position_that_goes_back_is_not_kept() {
 
 #[test]
 fn unchecked_ids_are_given_twice_after_a_wrong_start() {
-    caught(9, &["ids-behind", "ids-unchecked"], &["positions_increase", "acknowledged_once"]);
+    caught(15, &["ids-behind", "ids-unchecked"], &["positions_increase", "acknowledged_once"]);
 }
 
 #[test]
