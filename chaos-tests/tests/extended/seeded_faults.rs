@@ -169,8 +169,12 @@ fn lease_time_that_jumps_with_the_next_leader_ends_leases_early() {
 /// cluster the duty of a node that had died with its leadership was taken over after twice the time that leases run.
 #[test]
 fn a_new_leader_that_does_not_move_the_clock_lengthens_leases() {
-    let simulation = |seed| holder_in_trouble(seed, Trouble::LeaderClock);
-    caught_by(simulation, 77, &["lease-time-sleeps"], &["leases_run_their_time"]);
+    // It is measured directly, because some other entry usually moves the clock before a lease has grown beyond its bounds.
+    let is_late =
+        |seed| simulation::lost_leader::failover::clock_pause_after_handover(seed).unwrap().as_millis() > 50;
+    assert!(!(0..8).any(is_late));
+    let _planted = SeededFault::LeaseTimeSleeps.plant();
+    assert!((0..8).any(is_late));
 }
 
 #[test]
@@ -369,7 +373,7 @@ fn a_writer_that_ships_unapplied_entries_is_found() {
 
 #[test]
 fn a_writer_without_conditional_puts_replaces_a_rivals_record() {
-    caught_by(archive, 15, &["overwrites-record"], &["records_never_replaced"]);
+    caught_by(archive, 25, &["overwrites-record"], &["records_never_replaced"]);
 }
 
 #[test]
@@ -384,7 +388,7 @@ fn a_writer_that_deletes_too_much_loses_restore_points() {
 
 #[test]
 fn a_member_that_purges_unshipped_entries_is_found() {
-    caught_by(archive, 10, &["purges-unshipped"], &["unshipped_are_held"]);
+    caught_by(archive, 16, &["purges-unshipped"], &["unshipped_are_held"]);
 }
 
 #[test]

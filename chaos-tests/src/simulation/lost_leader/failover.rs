@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tidemark_proto::{peer::ReadIndexRequest, record::Vote};
-use tidemark_raft::Handle;
+use tidemark_raft::{Handle, Leadership};
 use tidemark_state_machine::{LeaseName, lease};
 use tokio::time::{Instant, sleep};
 
@@ -127,5 +127,26 @@ pub fn round_trips_per_read(seed: u64) -> Result<[f64; 2], Failure> {
             reads.await.into_iter().sum::<Duration>().div_duration_f64(100 * ROUND_TRIP)
         };
         Ok([mean(leader).await, mean(others(&cluster, leader)[0]).await])
+    })
+}
+
+/// How long the replicated clock stands still under a new leader, while a lease runs and no client writes. The lease is longer by
+/// that time.
+pub fn clock_pause_after_handover(seed: u64) -> Result<Duration, Failure> {
+    in_simulated_time(seed, async move {
+        let (cluster, _) = begin(seed).await?;
+        cluster.nodes.values().for_each(|node| node.clock().set(0));
+        sleep(5 * SECOND).await;
+        let leader = cluster.leader().expect("a healthy cluster has a leader");
+        let successor = raft(&cluster, others(&cluster, leader)[0]);
+        raft(&cluster, leader).transfer_leader(successor.identity().node_id).await;
+        let is_ready = |leadership: &Leadership| matches!(leadership, Leadership::Ready { .. });
+        successor.leadership().wait_for(is_ready).await.expect("the node is up");
+
+        let began = Instant::now();
+        let mut progress = successor.progress();
+        let stood_at_ms = progress.borrow().clock_ms;
+        progress.wait_for(|now| now.clock_ms > stood_at_ms).await.expect("the node is up");
+        Ok(began.elapsed())
     })
 }
