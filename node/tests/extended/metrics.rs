@@ -185,11 +185,12 @@ async fn a_node_that_is_alone_says_so_and_counts_the_leases_that_it_loses() {
     .await;
     cluster.leader().await;
     let leases = cluster.nodes[0].as_ref().expect("the node runs").leases().clone();
-    let _held = leases.acquire(LeaseName::duty("count")).await.expect("nobody has it");
     let address = metrics_of(&cluster, 0);
     let value = async |series| scrape(address).await.value(series);
     wait_until("it sees a quorum", async || value("tidemark_in_quorum").await == 1.0).await;
     let before = value("tidemark_lease_losses_total").await;
+    // Only now, because a busy machine may lose so short a lease during a scrape.
+    let _held = leases.acquire(LeaseName::duty("count")).await.expect("nobody has it");
     cluster.stop_node(1).await;
     cluster.stop_node(2).await;
     wait_until("it is lost", async || value("tidemark_lease_losses_total").await > before).await;
