@@ -19,7 +19,7 @@ use super::{
     measure::probe,
     program,
     verify::verify,
-    writers::load::{Load, longest_silence},
+    writers::load::{Load, silences},
 };
 use crate::history::{History, Outcome};
 
@@ -158,6 +158,8 @@ struct Upgrade {
     client: Client,
     load: Load,
     start: Instant,
+    /// When the load went on after each of its pauses for a verification.
+    resumed: Vec<Duration>,
     replaced: u32,
     killed: u32,
     problems: Vec<String>,
@@ -230,6 +232,7 @@ impl Upgrade {
             client,
             load,
             start,
+            resumed: Vec::new(),
             replaced: 0,
             killed: 0,
             problems: Vec::new(),
@@ -339,6 +342,7 @@ impl Upgrade {
         let nodes: Vec<(u64, String)> = (1..=NODES).map(|id| (id, self.cluster.client_address(id))).collect();
         let mut history = History { appends: self.load.appends(), ..History::default() };
         self.problems.extend(verify(&self.client, &nodes, BOUNDARY, &mut history).await?);
+        self.resumed.push(self.start.elapsed());
         Ok(())
     }
 
@@ -351,12 +355,14 @@ impl Upgrade {
             self.problems.push("nothing was acknowledged: the run proves nothing".to_owned());
         }
         let whole: Range<Duration> = Duration::ZERO..self.start.elapsed();
+        let is_unplanned = |silence: &Range<Duration>| !self.resumed.iter().any(|at| silence.contains(at));
+        let unplanned = silences(&appends, whole).into_iter().flatten().filter(is_unplanned);
         Report {
             replaced: self.replaced,
             killed: self.killed,
             acknowledged,
             unknown: appends.iter().filter(|append| matches!(append.outcome, Outcome::Unknown)).count(),
-            longest_silence: longest_silence(&appends, whole),
+            longest_silence: unplanned.map(|silence| silence.end - silence.start).max(),
             feature_level,
             problems: std::mem::take(&mut self.problems),
         }
