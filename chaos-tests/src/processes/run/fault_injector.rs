@@ -359,17 +359,11 @@ impl FaultInjector {
         };
         self.cut(&holds.cuts)?;
         self.open.iter_mut().for_each(|open| open.is_alone = false);
-        if holds == Holds::default() {
-            self.faults.push(Fault {
-                nemesis,
-                what,
-                began,
-                ended: processes.now(),
-                is_alone,
-                delay: Duration::ZERO,
-            });
+        let open = Open { nemesis, what, began, is_alone, holds };
+        if open.holds == Holds::default() {
+            self.faults.push(open.ended(processes.now()));
         } else {
-            self.open.push(Open { nemesis, what, began, is_alone, holds });
+            self.open.push(open);
         }
         Ok(())
     }

@@ -34,6 +34,14 @@ pub(super) struct Open {
     pub(super) holds: Holds,
 }
 
+impl Open {
+    /// Its record for the report.
+    pub(super) fn ended(self, ended: Duration) -> Fault {
+        let Self { nemesis, what, began, is_alone, .. } = self;
+        Fault { nemesis, what, began, ended, is_alone, delay: Duration::ZERO }
+    }
+}
+
 /// What a fault does as long as it lasts. Others may do the same to the same nodes, and go on with it.
 #[derive(Default, PartialEq, Eq)]
 pub(super) struct Holds {
@@ -64,7 +72,7 @@ impl FaultInjector {
             self.open.push(open);
             return Ok(());
         }
-        let Open { nemesis, what, began, is_alone, holds } = open;
+        let holds = std::mem::take(&mut open.holds);
         self.mend(&holds.cuts)?;
         holds.rejected.iter().try_for_each(|(follower, leader)| self.hosts().accept(*follower, *leader))?;
         if let Some(pid) = holds.paused.filter(|id| !self.is_paused(*id)).and_then(|id| cluster.pid(id)) {
@@ -83,14 +91,7 @@ impl FaultInjector {
         for id in holds.down.into_iter().chain(holds.full) {
             self.start(cluster, id).await?;
         }
-        self.faults.push(Fault {
-            nemesis,
-            what,
-            began,
-            ended: processes.now(),
-            is_alone,
-            delay: Duration::ZERO,
-        });
+        self.faults.push(open.ended(processes.now()));
         Ok(())
     }
 
