@@ -306,7 +306,9 @@ impl Client {
         decode: &'a (dyn Fn(Bytes) -> Result<(), Status> + Sync),
     ) -> BoxFuture<'a, Result<(), Error>> {
         let limit = self.options().max_message_bytes;
-        Box::pin(self.repeat_on_nodes(attempts, timeout_for(bytes, attempt_timeout), move |node, until| {
+        let attempt_timeout =
+            timeout_for(bytes, self.inner.topology.preferred().upload_bytes(), attempt_timeout);
+        Box::pin(self.repeat_on_nodes(attempts, attempt_timeout, move |node, until| {
             let grace = self.upload_grace(&node, bytes);
             attempt(until + grace, move |timeout| async move {
                 let channel = node.channel();

@@ -150,10 +150,11 @@ impl Attempts {
     }
 }
 
-/// The timeout of an attempt that sends this many bytes. An upload gets its time on top, unless the application has chosen the
-/// timeout: otherwise each new attempt would begin it again.
-pub(crate) fn timeout_for(bytes: usize, attempt_timeout: Duration) -> Duration {
-    if attempt_timeout == ATTEMPT_TIMEOUT { attempt_timeout + upload_time(bytes) } else { attempt_timeout }
+/// The timeout of an attempt that sends this many bytes. An upload gets its time on top, and that of the `open_bytes` with which it
+/// shares the link, unless the application has chosen the timeout: otherwise each new attempt would begin it again.
+pub(crate) fn timeout_for(bytes: usize, open_bytes: usize, attempt_timeout: Duration) -> Duration {
+    let is_stretched = bytes > UPLOAD_BYTES_MIN && attempt_timeout == ATTEMPT_TIMEOUT;
+    if is_stretched { attempt_timeout + upload_time(bytes + open_bytes) } else { attempt_timeout }
 }
 
 /// How long an upload may take over the slowest link. There has to be a bound, because a proxy may answer the pings for a node
@@ -282,8 +283,9 @@ mod tests {
     /// An upload once had no timeout at all, and hung behind a proxy that answered the pings for a frozen node.
     #[test]
     fn an_upload_gets_the_time_of_the_slowest_link_unless_the_timeout_was_chosen() {
-        let seconds = |bytes, timeout| timeout_for(bytes, timeout).as_secs();
+        let seconds = |bytes, timeout| timeout_for(bytes, 0, timeout).as_secs();
         assert_eq!([1_000, 100_000, 7_000_000].map(|bytes| seconds(bytes, ATTEMPT_TIMEOUT)), [10, 13, 223]);
         assert_eq!(seconds(7_000_000, Duration::from_secs(2)), 2);
+        assert_eq!(timeout_for(100_000, 6_900_000, ATTEMPT_TIMEOUT).as_secs(), 223, "behind other uploads");
     }
 }

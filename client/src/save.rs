@@ -156,8 +156,9 @@ impl Client {
         let mut attempts = self.attempts_until(deadline).perhaps_done(sent_to.is_some());
         let permit = self.admit(deadline).await;
         let bytes = encoded.get_or_insert_with(|| Bytes::from(message.encode_to_vec())).len();
-        let attempt_timeout = timeout_for(bytes, options.attempt_timeout);
-        while let Some(until) = attempts.next_deadline(attempt_timeout).filter(|_| permit.is_some()) {
+        let attempt_timeout =
+            || timeout_for(bytes, topology.preferred().upload_bytes(), options.attempt_timeout);
+        while let Some(until) = attempts.next_deadline(attempt_timeout()).filter(|_| permit.is_some()) {
             let node = topology.preferred();
             if sent_to.as_ref().is_some_and(|earlier| node.pin().check_continues(earlier).is_err()) {
                 break;

@@ -25,6 +25,7 @@ type attempts struct {
 	client         *Client
 	deadline       time.Time
 	attemptTimeout time.Duration
+	uploadBytes    int64
 	// isRetry is set if an earlier call has made an attempt that may have been written.
 	isRetry      bool
 	mayBeWritten bool
@@ -52,18 +53,26 @@ func (a *attempts) unary(ctx context.Context, c call, request, response proto.Me
 	if err != nil {
 		return err
 	}
-	a.allowFor(proto.Size(encoded))
+	a.beginUpload(proto.Size(encoded))
+	defer a.endUpload()
 	return a.repeat(ctx, func(ctx context.Context, n *node) error { return n.unary(ctx, c, encoded, response) })
 }
 
 // slowestBytesPerSecond is the rate of the slowest link that an upload allows for.
 const slowestBytesPerSecond = 32 << 10
 
-// allowFor adds the time of an upload over the slowest link to each attempt, unless the application has chosen their timeout.
-// Otherwise each new attempt would begin the upload again.
-func (a *attempts) allowFor(requestBytes int) {
+// beginUpload gives each attempt of an upload the time that all open ones need on the slowest link, unless the application has
+// chosen the timeout of attempts. Otherwise each new attempt would begin the upload again.
+func (a *attempts) beginUpload(requestBytes int) {
 	if requestBytes > minUploadBytes && a.attemptTimeout == defaultAttemptTimeout {
-		a.attemptTimeout += time.Duration(requestBytes/slowestBytesPerSecond) * time.Second
+		a.uploadBytes = int64(requestBytes)
+		a.client.uploadBytes.Add(a.uploadBytes)
+	}
+}
+
+func (a *attempts) endUpload() {
+	if a.uploadBytes > 0 {
+		a.client.uploadBytes.Add(-a.uploadBytes)
 	}
 }
 
@@ -100,7 +109,11 @@ func (a *attempts) nextDeadline(ctx context.Context) (time.Time, error) {
 	if !now.Before(a.deadline) || ctx.Err() != nil {
 		return time.Time{}, &UnavailableError{Last: a.last}
 	}
-	return now.Add(min(a.attemptTimeout, a.deadline.Sub(now))), nil
+	timeout := a.attemptTimeout
+	if a.uploadBytes > 0 {
+		timeout += time.Duration(a.client.uploadBytes.Load()/slowestBytesPerSecond) * time.Second
+	}
+	return now.Add(min(timeout, a.deadline.Sub(now))), nil
 }
 
 // failed waits before the next attempt, or returns a final error.

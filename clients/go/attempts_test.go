@@ -99,3 +99,18 @@ func TestAnErasureHasNoTimeoutPerAttempt(t *testing.T) {
 		t.Errorf("the node had time until %v", deadline)
 	}
 }
+
+func TestAnUploadGetsTheTimeOfThoseThatAreOpenBesideIt(t *testing.T) {
+	client := newTestClient(t, Options{Addresses: []string{"127.0.0.1:1"}, DisableDiscovery: true})
+	first, second := client.newAttempts(t.Context()), client.newAttempts(t.Context())
+	first.beginUpload(320 << 10)
+	second.beginUpload(96 << 10)
+	for _, want := range []time.Duration{23 * time.Second, 13 * time.Second} {
+		deadline, err := second.nextDeadline(t.Context())
+		testkit.NoError(t, err)
+		if got := time.Until(deadline); got > want || got < want-5*time.Second {
+			t.Errorf("the attempt has %v, want %v", got, want)
+		}
+		first.endUpload()
+	}
+}

@@ -3,6 +3,7 @@ package tidemark
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -24,6 +25,8 @@ type Client struct {
 	turns      turns
 	states     states
 	explained  explainedShapes
+
+	uploadBytes atomic.Int64 // The size of all uploads that have not ended.
 
 	lifetime context.Context
 	end      context.CancelFunc

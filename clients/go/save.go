@@ -117,7 +117,8 @@ func (c *Client) send(ctx context.Context, save *preparedSave) (_ Written, err e
 	defer func() { endSpan(span, err) }()
 	a := c.newAttempts(ctx)
 	a.isRetry = save.isRetry
-	a.allowFor(len(save.encoded))
+	a.beginUpload(len(save.encoded))
+	defer a.endUpload()
 	var result *v1.WriteResult
 	if err = c.admit(ctx, a); err == nil {
 		defer func() { <-c.inFlight }()

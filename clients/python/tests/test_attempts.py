@@ -230,3 +230,13 @@ async def test_the_latest_matches_are_joined_from_pages_of_one_view(mock):
         assert (await client.latest("b", "a=1")).position == Position(1, 4)
     assert [request.from_index for request in mock.requests["GetLatestByCriteria"]] == [0, 1, 0, 1, 0]
     assert mock.requests["GetLatestByCriteria"][-1].count == 0
+
+
+async def test_an_upload_gets_the_time_of_those_that_are_open_beside_it():
+    cluster = Cluster(Options(TABLE["nodes"], discovery=False))
+    first, second = Attempts(cluster), Attempts(cluster)
+    first.begin_upload(bytes(320 << 10))
+    second.begin_upload(bytes(96 << 10))
+    assert 18 < second.next_deadline() - time.monotonic() <= 23
+    first.end_upload()
+    assert 10 < second.next_deadline() - time.monotonic() <= 13

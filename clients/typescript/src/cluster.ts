@@ -31,6 +31,8 @@ export class Cluster {
   readonly connector: Connector;
   readonly topology: Topology;
   readonly states = new States();
+  /** The size of all uploads that have not ended. */
+  uploadBytes = 0;
   private readonly closing = new AbortController();
   private isInUse = false;
 
@@ -84,7 +86,7 @@ export class Attempts {
   mayBeWritten = false;
   /** One attempt may take all the time of the call. */
   isLong = false;
-  private uploadMs = 0;
+  private uploadBytes = 0;
   private readonly signal: AbortSignal | undefined;
   private failures = 0;
   private hasRenewed = false;
@@ -109,18 +111,24 @@ export class Attempts {
     headers?: Headers,
   ): Promise<MessageShape<O>> {
     const encoded = encode(method.input, request);
-    this.allowFor(encoded);
-    return this.repeat((node, attempt) => node.unary(method, encoded, { ...attempt, headers }));
+    this.beginUpload(encoded);
+    const response = this.repeat((node, attempt) => node.unary(method, encoded, { ...attempt, headers }));
+    return response.finally(() => this.endUpload());
   }
 
   /**
-   * Adds the time of an upload over the slowest link to each attempt, unless the application has chosen their timeout.
-   * Otherwise each new attempt would begin the upload again.
+   * Gives each attempt of an upload the time that all open ones need on the slowest link, unless the application has
+   * chosen the timeout of attempts. Otherwise each new attempt would begin the upload again.
    */
-  allowFor(request: Uint8Array): void {
+  beginUpload(request: Uint8Array): void {
     if (request.length > UPLOAD_BYTES_MIN && this.cluster.settings.attemptTimeoutMs === ATTEMPT_TIMEOUT_MS) {
-      this.uploadMs = 1000 * Math.floor(request.length / SLOWEST_BYTES_PER_SECOND);
+      this.uploadBytes = request.length;
+      this.cluster.uploadBytes += request.length;
     }
+  }
+
+  endUpload(): void {
+    this.cluster.uploadBytes -= this.uploadBytes;
   }
 
   /** Tries one node after the other. */
@@ -143,7 +151,8 @@ export class Attempts {
     this.cluster.enter();
     const marginMs = this.failures > 0 ? TIMER_EARLY_MS : 0;
     if (now() + marginMs >= this.deadline) throw new UnavailableError(this.last);
-    const timeoutMs = this.cluster.settings.attemptTimeoutMs + this.uploadMs;
+    const uploadSeconds = this.uploadBytes > 0 ? Math.floor(this.cluster.uploadBytes / SLOWEST_BYTES_PER_SECOND) : 0;
+    const timeoutMs = this.cluster.settings.attemptTimeoutMs + 1000 * uploadSeconds;
     return this.isLong ? this.deadline : Math.min(this.deadline, now() + timeoutMs);
   }
 

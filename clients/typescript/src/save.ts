@@ -111,7 +111,7 @@ export class Saver {
     let hasRoom = false;
     try {
       attempts = new Attempts(this.cluster, options, bond, isRetry);
-      attempts.allowFor(encoded);
+      attempts.beginUpload(encoded);
       if (this.inFlight < this.cluster.settings.maxInFlight) this.inFlight++;
       else await this.waitForRoom(attempts.deadline, options.signal);
       hasRoom = true;
@@ -140,6 +140,7 @@ export class Saver {
         retry: (client, options) => this.saverOf(client).retry(save, options),
       });
     } finally {
+      attempts?.endUpload();
       if (hasRoom) this.leave();
     }
   }

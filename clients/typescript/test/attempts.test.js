@@ -249,3 +249,14 @@ test("facts are read again if the cut has passed one of them meanwhile", async (
   });
   assert.deepEqual(seen, [[2, 3]]);
 });
+
+test("an upload gets the time of those that are open beside it", () => {
+  const cluster = newCluster();
+  const [first, second] = [new Attempts(cluster), new Attempts(cluster)];
+  first.beginUpload(new Uint8Array(320 << 10));
+  second.beginUpload(new Uint8Array(96 << 10));
+  const shared = second.nextDeadline();
+  first.endUpload();
+  const shorterByMs = shared - second.nextDeadline();
+  assert.ok(shorterByMs > 5000 && shorterByMs <= 10_001, `${shorterByMs} ms`);
+});

@@ -40,6 +40,8 @@ class Cluster:
         self.topology = Topology(self.connector, self.tasks)
         self.turns = Turns()
         self.states = States()
+        self.upload_bytes = 0
+        """The size of all uploads that have not ended."""
         self._loop: asyncio.AbstractEventLoop | None = None
         self._pid = 0
 
@@ -102,8 +104,8 @@ class Attempts:
     # Defaults of the class, because most calls end before they need any of them.
     may_be_written = False
     is_long = False
-    _upload_seconds = 0
     """One attempt may take all the time of the call."""
+    _upload_bytes = 0
     _failures = 0
     _has_renewed = False
     _last: ApiError | None = None
@@ -117,24 +119,31 @@ class Attempts:
     async def unary(self, path: str, response: type[M], request: Message, extra: Metadata = ()) -> M:
         """Calls one node after the other."""
         encoded = request.SerializeToString()
-        self.allow_for(encoded)
-        while True:
-            node, deadline = self._cluster.topology.preferred, self.next_deadline()
-            try:
-                answer = await node.unary(path, response, encoded, deadline, extra)
-            except Failure as failure:
-                await self.failed(node, failure)
-            else:
-                node.succeeded()
-                return answer
+        self.begin_upload(encoded)
+        try:
+            while True:
+                node, deadline = self._cluster.topology.preferred, self.next_deadline()
+                try:
+                    answer = await node.unary(path, response, encoded, deadline, extra)
+                except Failure as failure:
+                    await self.failed(node, failure)
+                else:
+                    node.succeeded()
+                    return answer
+        finally:
+            self.end_upload()
 
-    def allow_for(self, request: bytes) -> None:
-        """Adds the time of an upload over the slowest link to each attempt, unless the application has set that.
+    def begin_upload(self, request: bytes) -> None:
+        """Gives each attempt of an upload the time that all open ones need on the slowest link, unless that is set.
 
         Otherwise each new attempt would begin the upload again.
         """
         if len(request) > UPLOAD_BYTES_MIN and self._cluster.options.attempt_timeout == ATTEMPT_TIMEOUT:
-            self._upload_seconds = len(request) // SLOWEST_BYTES_PER_SECOND
+            self._upload_bytes = len(request)
+            self._cluster.upload_bytes += len(request)
+
+    def end_upload(self) -> None:
+        self._cluster.upload_bytes -= self._upload_bytes
 
     def next_deadline(self) -> float:
         """Raises if there is no next attempt."""
@@ -143,7 +152,9 @@ class Attempts:
         now = monotonic()
         if now >= self.deadline:
             raise UnavailableError(self._last) from None
-        timeout = self._cluster.options.attempt_timeout + self._upload_seconds
+        timeout = self._cluster.options.attempt_timeout
+        if self._upload_bytes:
+            timeout += self._cluster.upload_bytes // SLOWEST_BYTES_PER_SECOND
         return self.deadline if self.is_long else min(self.deadline, now + timeout)
 
     async def failed(self, node: Node, failure: Failure) -> None:

@@ -57,7 +57,7 @@ class Saver:
         """`failed` is an attempt that the caller has made. `sent_to` is the cluster that may have the save already."""
         encoded = save.SerializeToString()
         attempts = Attempts(self._cluster, deadline)
-        attempts.allow_for(encoded)
+        attempts.begin_upload(encoded)
         is_retry = attempts.may_be_written = sent_to is not None
         has_place = False
         try:
@@ -90,6 +90,7 @@ class Saver:
                 raise self.unknown(save, sent_to.identity) from error
             raise
         finally:
+            attempts.end_upload()
             if has_place:
                 self._room.leave()
 

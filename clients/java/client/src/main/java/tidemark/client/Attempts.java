@@ -35,7 +35,7 @@ final class Attempts {
   /** One attempt may take all the time of the call. */
   boolean isLong;
 
-  private long uploadMs;
+  private int uploadBytes;
 
   private final Cluster cluster;
   private final Bond bond;
@@ -51,13 +51,16 @@ final class Attempts {
   }
 
   /**
-   * Adds the time of an upload over the slowest link to each attempt, unless the application has
-   * chosen their timeout. Otherwise each new attempt would begin the upload again.
+   * Gives each attempt of an upload the time that all open ones need on the slowest link, unless
+   * the application has chosen the timeout of attempts. Otherwise each new attempt would begin the
+   * upload again. It counts as open until {@code result} is done. Called on the loop.
    */
-  void allowFor(int requestBytes) {
+  void beginUpload(int requestBytes, CompletableFuture<?> result) {
     boolean isDefault = cluster.settings.attemptTimeoutMs() == Options.ATTEMPT_TIMEOUT_MS;
     if (requestBytes > Pool.UPLOAD_BYTES_MIN && isDefault) {
-      uploadMs = 1000L * (requestBytes / SLOWEST_BYTES_PER_SECOND);
+      uploadBytes = requestBytes;
+      cluster.uploadBytes.addAndGet(requestBytes);
+      onDone(result, (value, thrown) -> cluster.uploadBytes.addAndGet(-requestBytes));
     }
   }
 
@@ -93,7 +96,10 @@ final class Attempts {
     if (now() >= deadline) {
       throw new UnavailableException(last == null ? null : last.exception());
     }
-    long timeoutMs = cluster.settings.attemptTimeoutMs() + uploadMs;
+    long timeoutMs = cluster.settings.attemptTimeoutMs();
+    if (uploadBytes > 0) {
+      timeoutMs += 1000 * (cluster.uploadBytes.get() / SLOWEST_BYTES_PER_SECOND);
+    }
     long end = isLong ? deadline : Math.min(deadline, now() + timeoutMs);
     return new Attempt(end, bond, headers, call);
   }

@@ -73,16 +73,16 @@ record Calls(Cluster cluster, long timeoutMs) {
     Futures.checkInterrupt();
     var attempts = new Attempts(this, bond);
     attempts.isLong = request instanceof EraseRequest;
-    attempts.allowFor(Node.sizeOf(request));
+    int requestBytes = Node.sizeOf(request);
     try {
       return Futures.await(
           loop()
               .submit(
-                  result ->
-                      attempts.repeat(
-                          result,
-                          headers,
-                          (node, attempt) -> node.unary(method, request, attempt))));
+                  result -> {
+                    attempts.beginUpload(requestBytes, result);
+                    attempts.repeat(
+                        result, headers, (node, attempt) -> node.unary(method, request, attempt));
+                  }));
     } catch (ApiException e) {
       if (attempts.mayBeWritten && e.reason() == MISSING_AFTER.get(method.getBareMethodName())) {
         return method.parseResponse(new ByteArrayInputStream(new byte[0]));

@@ -3,6 +3,7 @@ package tidemark.client;
 import static tidemark.client.Time.now;
 
 import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.atomic.AtomicLong;
 import tidemark.v1.Reason;
 
 /** What all calls of one client share. */
@@ -16,6 +17,9 @@ final class Cluster {
   final Room room;
   final Turns turns;
   final States states;
+
+  /** The size of all uploads that have not ended. */
+  final AtomicLong uploadBytes = new AtomicLong();
 
   /**
    * Completes the futures that the application gets. It adds threads while callbacks wait for

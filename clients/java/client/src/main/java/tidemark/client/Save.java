@@ -105,7 +105,7 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
     Tracing.SaveSpan span = cluster.settings.tracing().startSave(request.getBoundary());
     var attempts = new Attempts(calls, bond);
     attempts.isRetry = isRetry;
-    attempts.allowFor(request.getSerializedSize());
+    int requestBytes = request.getSerializedSize();
     BiFunction<Node, Attempt, CompletableFuture<WriteResult>> call =
         (node, attempt) -> {
           if (attempts.mayBeWritten) {
@@ -120,9 +120,11 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
         };
     CompletableFuture<WriteResult> sent =
         cluster.loop.submit(
-            result ->
-                cluster.room.enter(
-                    attempts.deadline, result, () -> attempts.repeat(result, Map.of(), call)));
+            result -> {
+              attempts.beginUpload(requestBytes, result);
+              cluster.room.enter(
+                  attempts.deadline, result, () -> attempts.repeat(result, Map.of(), call));
+            });
     var written = new CompletableFuture<Written>();
     onDone(
         sent,

@@ -10,6 +10,8 @@ import io.grpc.Metadata;
 import io.grpc.Status;
 import java.io.IOException;
 import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
@@ -52,6 +54,20 @@ class AttemptsTest extends Support {
       long pause = attempts.nextPause(Failure.ended());
       assertTrue(pause >= longest / 2 && pause <= longest, pause + " instead of up to " + longest);
     }
+  }
+
+  @Test
+  void anUploadGetsTheTimeOfThoseThatAreOpenBesideIt() {
+    Calls calls = plainClient().calls;
+    var first = new CompletableFuture<Void>();
+    var second = new CompletableFuture<Void>();
+    new Attempts(calls, new Bond()).beginUpload(320 << 10, first);
+    var attempts = new Attempts(calls, new Bond());
+    attempts.beginUpload(96 << 10, second);
+    long shared = attempts.next(Map.of(), second).deadline();
+    first.complete(null);
+    long shorterByMs = shared - attempts.next(Map.of(), second).deadline();
+    assertTrue(shorterByMs > 5_000 && shorterByMs <= 10_000, shorterByMs + " ms");
   }
 
   private static Failure failureIn(JsonNode row) throws IOException {
