@@ -279,7 +279,7 @@ pub enum LimitKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum UnknownCause {
     /// The leader that took the request lost its leadership or could not be reached any more.
-    #[error("leadership lost")]
+    #[error("the leader was replaced, or could not be reached")]
     LeadershipLost,
     /// The deadline passed while the entry was in flight.
     #[error("deadline passed")]

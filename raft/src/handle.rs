@@ -2,6 +2,7 @@
 
 use std::{
     cmp::Reverse,
+    collections::BTreeSet,
     future::Future,
     pin::{Pin, pin},
     sync::{Arc, OnceLock},
@@ -150,6 +151,8 @@ pub(crate) trait Consensus: Send + Sync + 'static {
     async fn wait_for_recovery(&self);
     async fn shutdown(&self);
     fn status(&self) -> Status;
+    /// Whether `members` could commit an entry. During a change of the voters, that takes a majority of the old and of the new.
+    fn is_quorum(&self, members: &BTreeSet<NodeId>) -> bool;
 }
 
 type ProposalResult = Result<(LogId, Outcome), ProposeError>;

@@ -1099,9 +1099,13 @@ type MemberInfo struct {
 	// The time since it last gave up leadership because its entries reached no majority. Absent: not since it started.
 	AbstainedMsAgo *uint64 `protobuf:"varint,49,opt,name=abstained_ms_ago,json=abstainedMsAgo,proto3,oneof" json:"abstained_ms_ago,omitempty"`
 	// Its progress, as the leader sees it. Absent if no leader has answered, or its release does not report it.
-	Replication   *Replication `protobuf:"bytes,50,opt,name=replication,proto3" json:"replication,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Replication *Replication `protobuf:"bytes,50,opt,name=replication,proto3" json:"replication,omitempty"`
+	// The time since its forwarded requests last failed to reach a leader whose heartbeats arrived. Absent: not since it started.
+	ForwardingStalledMsAgo *uint64 `protobuf:"varint,51,opt,name=forwarding_stalled_ms_ago,json=forwardingStalledMsAgo,proto3,oneof" json:"forwarding_stalled_ms_ago,omitempty"`
+	// The last committed entry that it has had for five seconds. 0: none, or its release does not report it.
+	OldCommittedIndex uint64 `protobuf:"varint,52,opt,name=old_committed_index,json=oldCommittedIndex,proto3" json:"old_committed_index,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *MemberInfo) Reset() {
@@ -1482,6 +1486,20 @@ func (x *MemberInfo) GetReplication() *Replication {
 		return x.Replication
 	}
 	return nil
+}
+
+func (x *MemberInfo) GetForwardingStalledMsAgo() uint64 {
+	if x != nil && x.ForwardingStalledMsAgo != nil {
+		return *x.ForwardingStalledMsAgo
+	}
+	return 0
+}
+
+func (x *MemberInfo) GetOldCommittedIndex() uint64 {
+	if x != nil {
+		return x.OldCommittedIndex
+	}
+	return 0
 }
 
 type Replication struct {
@@ -3278,7 +3296,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x11quorum_contact_ms\x18\x03 \x01(\x04H\x00R\x0fquorumContactMs\x88\x01\x01\x12\"\n" +
 	"\rwall_clock_ms\x18\x04 \x01(\x04R\vwallClockMs\x12!\n" +
 	"\fundecided_ms\x18\x05 \x01(\x04R\vundecidedMsB\x14\n" +
-	"\x12_quorum_contact_ms\"\x82\x11\n" +
+	"\x12_quorum_contact_ms\"\x90\x12\n" +
 	"\n" +
 	"MemberInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
@@ -3338,7 +3356,9 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x14snapshot_needs_bytes\x18/ \x01(\x04R\x12snapshotNeedsBytes\x12)\n" +
 	"\x0ecommit_wait_ms\x180 \x01(\x04H\x06R\fcommitWaitMs\x88\x01\x01\x12-\n" +
 	"\x10abstained_ms_ago\x181 \x01(\x04H\aR\x0eabstainedMsAgo\x88\x01\x01\x12:\n" +
-	"\vreplication\x182 \x01(\v2\x18.tidemark.v1.ReplicationR\vreplicationB\x12\n" +
+	"\vreplication\x182 \x01(\v2\x18.tidemark.v1.ReplicationR\vreplication\x12>\n" +
+	"\x19forwarding_stalled_ms_ago\x183 \x01(\x04H\bR\x16forwardingStalledMsAgo\x88\x01\x01\x12.\n" +
+	"\x13old_committed_index\x184 \x01(\x04R\x11oldCommittedIndexB\x12\n" +
 	"\x10_clock_offset_msB\x12\n" +
 	"\x10_stamp_offset_msB\r\n" +
 	"\v_free_bytesB\x1c\n" +
@@ -3346,7 +3366,8 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x1f_peer_certificate_expires_at_msB\x12\n" +
 	"\x10_indexed_percentB\x11\n" +
 	"\x0f_commit_wait_msB\x13\n" +
-	"\x11_abstained_ms_ago\"\xac\x02\n" +
+	"\x11_abstained_ms_agoB\x1c\n" +
+	"\x1a_forwarding_stalled_ms_ago\"\xac\x02\n" +
 	"\vReplication\x12\x17\n" +
 	"\await_ms\x18\x01 \x01(\x04R\x06waitMs\x12\"\n" +
 	"\rapply_wait_ms\x18\x02 \x01(\x04R\vapplyWaitMs\x12\x1b\n" +

@@ -23,8 +23,8 @@ const FREE_PERCENT_MIN: u64 = 10;
 /// A restarted member is not up to date while it lacks many entries that are this old.
 const RESTART_WAIT_MS: u64 = 1_000;
 
-/// An abstention is shown for this long.
-const ABSTENTION_NOTICE_MS: u64 = 600_000;
+/// A sign of a wrong MTU is shown for this long, because the next one comes only with the next large request.
+const MTU_NOTICE_MS: u64 = 600_000;
 
 /// How bad a problem is. The worst sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,8 +76,9 @@ pub fn problems(cluster: &GetClusterInfoResponse, now_ms: u64) -> Vec<Problem> {
         if let Some(loss) = lost_entries(member, cluster) {
             problems.push(loss);
         } else if member.reachable {
-            let found = [replica(member, cluster), disk(member), clock(member, cluster), abstention(member)];
+            let found = [replica(member, cluster), disk(member), clock(member, cluster)];
             problems.extend(found.into_iter().flatten());
+            problems.extend(abstention(member).into_iter().chain(stalled_forwarding(member)));
             problems.extend(nats(member).into_iter().chain(certificates(member, now_ms)));
             problems.extend(member.costly_conditions.iter().map(costly));
         } else {
@@ -257,12 +258,32 @@ fn lost_entries(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option
 }
 
 fn abstention(member: &MemberInfo) -> Option<Problem> {
-    let ago = duration_ms(member.abstained_ms_ago.filter(|ago_ms| *ago_ms < ABSTENTION_NOTICE_MS)?);
+    let ago = duration_ms(member.abstained_ms_ago.filter(|ago_ms| *ago_ms < MTU_NOTICE_MS)?);
     let what = format!(
         "node {} gave up leadership {ago} ago, because its heartbeats reached a majority and its entries did not",
         member.node_id
     );
     Some(Problem::new(Severity::Warning, what, replication::CHECK_MTU))
+}
+
+fn stalled_forwarding(member: &MemberInfo) -> Option<Problem> {
+    let id = member.node_id;
+    let ago_ms = member.forwarding_stalled_ms_ago.filter(|ago_ms| *ago_ms < MTU_NOTICE_MS)?;
+    let (severity, what) = if ago_ms < replication::WAIT_MS {
+        let what = format!(
+            "node {id} cannot forward requests: the leader's heartbeats arrive, but its requests do not"
+        );
+        (Severity::Problem, what)
+    } else {
+        let ago = duration_ms(ago_ms);
+        let what = format!(
+            "node {id} could not forward requests {ago} ago, although the leader's heartbeats arrived"
+        );
+        (Severity::Warning, what)
+    };
+    let next =
+        format!("{} A firewall must let it connect to the leader's peer port.", replication::CHECK_MTU);
+    Some(Problem::new(severity, what, next))
 }
 
 fn absence(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Problem {
@@ -382,9 +403,10 @@ fn lag(member: &MemberInfo, leader: &MemberInfo) -> Option<Problem> {
     Some(Problem::new(Severity::Problem, what, next))
 }
 
-/// How many entries a member lacks that another one knows to be committed, if any.
+/// How many committed entries a member lacks that another one has had for a while, if any. Members answer at different moments, so newer
+/// entries prove nothing.
 fn lacking_entries(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<u64> {
-    let committed = cluster.members.iter().map(|other| other.committed_index).max()?;
+    let committed = cluster.members.iter().map(|other| other.old_committed_index).max()?;
     committed.checked_sub(member.last_log_index).filter(|lacking| *lacking > 0)
 }
 

@@ -80,6 +80,11 @@ impl<RT: AsyncRuntime> Consensus for OpenraftConsensus<RT> {
         let _ = self.raft.shutdown().await;
     }
 
+    fn is_quorum(&self, members: &BTreeSet<NodeId>) -> bool {
+        let stored = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        super::read_index::is_quorum(stored.membership().get_joint_config(), members)
+    }
+
     fn status(&self) -> Status {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -97,7 +97,7 @@ fn connect(transport: &dyn Transport, membership: &Membership, id: NodeId) -> Op
 }
 
 /// Whether `members` are a majority of each of `configs`.
-fn is_quorum(configs: &[BTreeSet<NodeId>], members: &BTreeSet<NodeId>) -> bool {
+pub(super) fn is_quorum(configs: &[BTreeSet<NodeId>], members: &BTreeSet<NodeId>) -> bool {
     configs.iter().all(|config| config.intersection(members).count() * 2 > config.len())
 }
 

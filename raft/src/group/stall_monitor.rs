@@ -107,8 +107,8 @@ impl StallMonitor {
                 reached.insert(member.node_id);
             }
         }
-        let majority = status.members.iter().filter(|member| member.voter).count() / 2 + 1;
-        responding.len() >= majority && reached.len() < majority
+        let consensus = &self.raft.inner.consensus;
+        consensus.is_quorum(&responding) && !consensus.is_quorum(&reached)
     }
 
     /// Falls silent, as a paused process would, so that the others elect a leader. A transfer would not do: this member has the
@@ -181,6 +181,12 @@ impl Handle {
         let mut members = followers(replication, &status, own_id);
         members.push((own_id, v1::Replication { apply_wait_ms, ..Default::default() }));
         members
+    }
+
+    /// The last committed entry that this member has had for so long that every other one should have it too.
+    pub fn old_committed_index(&self) -> u64 {
+        let old_end = self.contacts().replication.log_end_before(Duration::from_millis(text::WAIT_MS));
+        old_end.min(self.status().committed_index)
     }
 
     /// The time since this member last gave up leadership because its entries reached no majority.

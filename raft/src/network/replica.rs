@@ -3,13 +3,18 @@
 use std::sync::Arc;
 
 use openraft::{AsyncRuntime, raft::AppendResult};
-use tidemark_proto::peer;
+use tidemark_proto::{peer, text::health::replication::LOST_ENTRIES};
 
 use super::{messages, outstanding::Sent, service::Contacts};
 use crate::{
     peer::PeerError,
     types::{NodeId, Types},
 };
+
+/// Why a member whose disk was reverted takes part no longer.
+pub(super) fn lost_entries() -> PeerError {
+    PeerError::Refused(LOST_ENTRIES.to_owned())
+}
 
 /// The log of one member, as its leader sees it in one term.
 #[derive(Clone)]
@@ -30,7 +35,7 @@ impl Replica {
 
     fn check_is_trusted(&self) -> Result<(), PeerError> {
         if self.contacts.replication.is_reverted(self.id) {
-            return Err(PeerError::Refused("it has lost entries that it had acknowledged".to_owned()));
+            return Err(lost_entries());
         }
         Ok(())
     }

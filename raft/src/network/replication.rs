@@ -195,6 +195,11 @@ impl Replication {
         first_lacking.map_or(Duration::ZERO, |(at, _)| at.elapsed())
     }
 
+    /// Where the log has ended `age` ago, at least; 0 if this member was not running then.
+    pub(crate) fn log_end_before(&self, age: Duration) -> u64 {
+        self.log_ends.lock().iter().rev().find(|(at, _)| at.elapsed() >= age).map_or(0, |(_, end)| *end)
+    }
+
     /// How long this member has led in `term`.
     pub(crate) fn has_led(&self, term: u64) -> Duration {
         self.term(term).map_or(Duration::ZERO, |term| term.began.elapsed())

@@ -369,7 +369,7 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
             self.contacts.is_reverted.cancel();
         }
         if self.contacts.is_reverted.is_cancelled() {
-            return Err(PeerError::Refused("it has lost entries that it had acknowledged".to_owned()));
+            return Err(super::replica::lost_entries());
         }
         let peer::AppendEntriesRequest { received, patience_ms, commit_wait_ms, .. } = request;
         let request = Self::read_request(&self.contacts, request)?;

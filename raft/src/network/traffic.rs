@@ -42,6 +42,11 @@ pub struct MemberTraffic {
     append: AtomicU64,
     snapshot: AtomicU64,
     forward: AtomicU64,
+    /// The id of the latest request that has arrived from the other member.
+    last_request_id: AtomicU64,
+    /// The id of the latest request that this member has forwarded to it, and of the latest that it has abandoned.
+    sent_request_id: AtomicU64,
+    abandoned_request_id: AtomicU64,
     report: Mutex<Report>,
 }
 
@@ -73,7 +78,44 @@ impl Report {
     }
 }
 
+/// What a member has reported about the requests that this one forwards to it.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Forwarded {
+    /// The bytes that it has received since it started.
+    pub bytes: u64,
+    /// The id of the latest request that it has received whole.
+    pub last_request_id: u64,
+    /// When the report arrived.
+    pub at: Instant,
+    /// How often its reports have resumed after an interruption.
+    pub resumptions: u64,
+}
+
 impl MemberTraffic {
+    /// The other member's latest report on forwarded requests. Nothing if it is of an earlier release, or has sent none.
+    pub fn forwarded(&self) -> Option<Forwarded> {
+        let report = self.report();
+        let ReceivedBytes { forward: bytes, last_request_id, .. } = report.received?;
+        Some(Forwarded { bytes, last_request_id, at: report.at?, resumptions: report.resumptions })
+    }
+
+    /// The id for the next request that this member forwards to the other one.
+    pub fn next_request_id(&self) -> u64 {
+        self.sent_request_id.fetch_add(1, Relaxed) + 1
+    }
+
+    /// Tells the other member, with the next heartbeat, to discard the requests forwarded so far that have yet to arrive.
+    pub fn abandon_requests(&self) {
+        self.abandoned_request_id.store(self.sent_request_id.load(Relaxed), Relaxed);
+    }
+
+    /// Notes a request that has arrived from the other member, and says whether that still wants it carried out.
+    pub fn admit_request(&self, id: u64) -> bool {
+        self.last_request_id.store(id, Relaxed);
+        self.report().received.is_none_or(|received| received.abandoned_request_id < id)
+    }
+
     /// Counts bytes that have arrived from the other member, whether or not they complete a message.
     pub fn count(&self, lane: Lane, bytes: u64) {
         let counter = match lane {
@@ -91,6 +133,8 @@ impl MemberTraffic {
             append: self.append.load(Relaxed),
             snapshot: self.snapshot.load(Relaxed),
             forward: self.forward.load(Relaxed),
+            last_request_id: self.last_request_id.load(Relaxed),
+            abandoned_request_id: self.abandoned_request_id.load(Relaxed),
         }
     }
 

@@ -218,8 +218,7 @@ impl WritePath {
     /// The answer that the idempotency key of `request` decides by itself, if any.
     async fn look_up_key(&self, request: &AppendRequest, deadline: Instant) -> Option<WriteAnswer> {
         let key_alone = AppendRequest { context: None, ..request.clone() };
-        // It searches nothing, so it does not queue behind the long checks.
-        match self.inner.history.lanes.check_alone(Arc::new(key_alone), deadline).await.0 {
+        match self.inner.history.lanes.look_up(Arc::new(key_alone), deadline).await {
             Some(HistoryCheck::Recorded(outcome)) => Some(WriteAnswer::Append(outcome)),
             // The key was not looked up. The node asks again with the current schemas.
             Some(HistoryCheck::Rejected(outdated @ AppendRejection::BoundaryRecreated { .. })) => {

@@ -41,6 +41,16 @@ impl Router {
         self.write_path()
     }
 
+    /// Whether this node's requests do not reach its leader, although that one's heartbeats arrive.
+    pub(crate) fn cannot_forward(&self) -> bool {
+        matches!(*self.leadership.borrow(), Leadership::Following { leader } if self.forwarder.stands_still(leader))
+    }
+
+    /// The time since this node's requests last failed to reach a leader whose heartbeats arrived.
+    pub(crate) fn since_forwarding_stalled(&self) -> Option<Duration> {
+        self.forwarder.since_standstill()
+    }
+
     /// Submits `request` to the leader and waits for its answer.
     ///
     /// # Errors
@@ -69,6 +79,9 @@ impl Router {
                     submitted = self.write_path.submit_traced(request.clone(), trace, deadline) => submitted,
                     () = self.raft.withdrawn() => Err(SubmitError::Unknown(UnknownCause::LeadershipLost)),
                 },
+                Leadership::Following { leader } if self.forwarder.stands_still(leader) => {
+                    return Err(self.no_leader(current));
+                }
                 Leadership::Following { leader } => {
                     Box::pin(self.forwarder.submit(leader, request.clone(), trace, deadline)).await
                 }

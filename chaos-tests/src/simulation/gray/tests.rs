@@ -95,6 +95,54 @@ fn a_large_append_that_is_repeated_crosses_a_slow_link_once() {
     });
 }
 
+/// The problems and warnings that are about forwarding.
+async fn said_of_forwarding(cluster: &Cluster, at: u64) -> Vec<String> {
+    let problems = tidemark_proto::text::health::problems(&node(cluster, at).api.cluster_info().await, 0);
+    problems.into_iter().map(|problem| problem.what).filter(|what| what.contains("forward")).collect()
+}
+
+/// A retry once went the same way as the attempt before it, while status said that all was well.
+#[test]
+fn a_follower_that_cannot_forward_says_so_and_refers_to_the_leader() {
+    each_seed(async |cluster, leader| {
+        let follower = others(cluster, leader)[0];
+        cluster.network.narrow(follower, [leader], Narrow::BlackHole);
+        // The leader's count of bytes once hid a standstill right after other requests.
+        for _ in 0..20 {
+            assert!(append_large(cluster, follower, 500, SECOND).await);
+        }
+        let began = Instant::now();
+        assert!(!append_large(cluster, follower, TWO_PACKETS_BYTES, 30 * SECOND).await);
+        assert!(began.elapsed() < 7 * SECOND, "the caller waited for {:?}", began.elapsed());
+
+        let refusal = save(cluster, follower, "retry").await.unwrap().0.unwrap_err();
+        let tidemark_proto::ApiError::NotLeader { leader: Some(hint) } = refusal else { panic!("{refusal}") };
+        assert_eq!(hint.node_id, leader);
+        let said = said_of_forwarding(cluster, leader).await;
+        assert!(said.concat().starts_with(&format!("node {follower} cannot forward")), "{said:?}");
+
+        let readiness = node(cluster, follower).api.node_state(Default::default()).await.unwrap();
+        assert_eq!(readiness.state(), v1::NodeState::NoLeader);
+
+        let log_bytes = || node(cluster, leader).raft.log().stats().written_bytes;
+        let before = log_bytes();
+        cluster.network.heal();
+        sleep(2 * SECOND).await;
+        assert!(log_bytes() < before + TWO_PACKETS_BYTES as u64, "the abandoned append was carried out");
+        assert!(append_large(cluster, follower, TWO_PACKETS_BYTES, SECOND).await);
+    });
+}
+
+#[test]
+fn a_follower_goes_on_forwarding_while_its_bytes_move_or_the_leader_waits() {
+    each_seed(async |cluster, leader| {
+        // The request takes ten seconds to the leader, and its entry as long to a majority.
+        cluster.network.narrow(leader, others(cluster, leader), Narrow::Slow(4_000));
+        assert!(append_large(cluster, others(cluster, leader)[0], 40_000, 60 * SECOND).await);
+        assert_eq!(said_of_forwarding(cluster, leader).await, [""; 0]);
+    });
+}
+
 #[test]
 fn a_leader_does_not_abstain_if_the_others_could_elect_none() {
     each_seed(async |cluster, leader| {

@@ -7060,6 +7060,12 @@ pub struct MemberInfo {
     /// Its progress, as the leader sees it. Absent if no leader has answered, or its release does not report it.
     #[prost(message, optional, tag = "50")]
     pub replication: ::core::option::Option<Replication>,
+    /// The time since its forwarded requests last failed to reach a leader whose heartbeats arrived. Absent: not since it started.
+    #[prost(uint64, optional, tag = "51")]
+    pub forwarding_stalled_ms_ago: ::core::option::Option<u64>,
+    /// The last committed entry that it has had for five seconds. 0: none, or its release does not report it.
+    #[prost(uint64, tag = "52")]
+    pub old_committed_index: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replication {

@@ -141,6 +141,12 @@ pub struct ReceivedBytes {
     pub snapshot: u64,
     #[prost(uint64, tag = "3")]
     pub forward: u64,
+    /// The id of the latest forwarded request that has arrived whole.
+    #[prost(uint64, tag = "4")]
+    pub last_request_id: u64,
+    /// The other way round: the requests up to this id that the reporting member has forwarded are to be discarded if they still arrive.
+    #[prost(uint64, tag = "5")]
+    pub abandoned_request_id: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendEntriesResponse {
@@ -426,6 +432,9 @@ pub struct ForwardRequest {
     /// The span of a sampled save, as in `tidemark.record.StoredEvent`.
     #[prost(bytes = "bytes", tag = "31")]
     pub trace: ::prost::bytes::Bytes,
+    /// The member that forwards. Its ids then ascend across its streams. 0: it runs an earlier release.
+    #[prost(uint64, tag = "32")]
+    pub sender_id: u64,
     #[prost(
         oneof = "forward_request::Kind",
         tags = "3, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 17, 18, 19, 30"
@@ -922,6 +931,12 @@ pub struct DescribeResponse {
     /// Only from a leader.
     #[prost(message, repeated, tag = "44")]
     pub replication: ::prost::alloc::vec::Vec<MemberReplication>,
+    /// As in `tidemark.v1.MemberInfo`.
+    #[prost(uint64, optional, tag = "45")]
+    pub forwarding_stalled_ms_ago: ::core::option::Option<u64>,
+    /// As in `tidemark.v1.MemberInfo`.
+    #[prost(uint64, tag = "46")]
+    pub old_committed_index: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberReplication {

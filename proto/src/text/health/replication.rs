@@ -14,6 +14,9 @@ pub const SILENCE_MS: u64 = 3_000;
 /// Less than this is what pings and new connections amount to.
 pub const MOVING_BYTES_PER_SECOND: u64 = 1_024;
 
+/// What is wrong with a member whose disk was reverted.
+pub const LOST_ENTRIES: &str = "it has lost entries that it had acknowledged";
+
 /// What to do about a member that has lost entries.
 pub const REPLACE: &str = "Its disk was probably set back to an earlier copy, so it may have forgotten a vote too. Replace it: \
                            empty its data directory, and start it with `--rejoin`, or with `--join` and then `tidemark cluster replace`.";
@@ -46,7 +49,7 @@ pub fn is_moving(progress: &Replication) -> bool {
 pub fn cause(progress: &Replication) -> Cause {
     let error = if progress.error.is_empty() { String::new() } else { format!(" ({})", progress.error) };
     let (what, next) = if progress.has_lost_entries {
-        ("it has lost entries that it had acknowledged".to_owned(), REPLACE)
+        (LOST_ENTRIES.to_owned(), REPLACE)
     } else if progress.silent_ms >= SILENCE_MS {
         let what = format!("it has not answered the leader for {}{error}", duration_ms(progress.silent_ms));
         (what, "Check that it runs, and the network from the leader to it.")

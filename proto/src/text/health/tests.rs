@@ -83,6 +83,11 @@ fn each_trouble_of_a_member_is_named() {
         "Problem: node 2 lags by 65 entries because it was",
     );
     check(|node| node.abstained_ms_ago = Some(90_000), "Warning: node 2 gave up leadership 1m 30s ago");
+    check(|node| node.forwarding_stalled_ms_ago = Some(400), "Problem: node 2 cannot forward requests");
+    check(
+        |node| node.forwarding_stalled_ms_ago = Some(90_000),
+        "Warning: node 2 could not forward requests 1m 30s ago",
+    );
     check(
         |node| (node.lag_entries, node.applied_index) = (4_000, 1_000),
         "Problem: node 2 applies slowly: 4,000",
@@ -167,8 +172,9 @@ fn a_lag_is_named_although_the_leader_does_not_respond() {
     let said = said(|cluster| {
         cluster.members[0].reachable = false;
         cluster.members[1].last_log_index -= 3;
+        cluster.members[2].old_committed_index = cluster.members[2].committed_index - 1;
     });
-    assert_eq!(said[1], "Problem: node 2 lacks committed entries (3), and the leader cannot be asked why");
+    assert_eq!(said[1], "Problem: node 2 lacks committed entries (2), and the leader cannot be asked why");
 }
 
 #[test]

@@ -18,6 +18,9 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 impl Api {
     /// Why the cluster cannot count on this node, so that no other one should be stopped.
     pub(crate) async fn absence(&self) -> Option<&'static str> {
+        if self.router.cannot_forward() {
+            return Some("its requests do not reach the leader");
+        }
         if self.raft.commit_wait() >= Duration::from_millis(replication::WAIT_MS) {
             return Some("the cluster commits nothing");
         }

@@ -116,6 +116,11 @@ impl Api {
             snapshot_needs_bytes: self.raft.snapshot_needs_bytes().unwrap_or(0),
             commit_wait_ms: Some(micros(self.raft.commit_wait()) / 1_000),
             abstained_ms_ago: self.raft.since_abstention().map(|since| micros(since) / 1_000),
+            forwarding_stalled_ms_ago: self
+                .router
+                .since_forwarding_stalled()
+                .map(|since| micros(since) / 1_000),
+            old_committed_index: self.raft.old_committed_index(),
             replication: self.raft.replication().into_iter().map(member_replication).collect(),
         }
     }
@@ -133,6 +138,7 @@ impl Api {
             Readiness::Recovering => v1::NodeState::Recovering,
             _ if self.raft.drain().lacks_indexes() => v1::NodeState::Recovering,
             Readiness::Stopping => v1::NodeState::Stopping,
+            Readiness::Serving if self.router.cannot_forward() => v1::NodeState::NoLeader,
             Readiness::Serving if self.raft.in_quorum(QUORUM_TIMEOUT).await => v1::NodeState::Serving,
             Readiness::Serving => v1::NodeState::NoLeader,
         };
@@ -307,6 +313,8 @@ impl Api {
                 snapshot_needs_bytes: described.snapshot_needs_bytes,
                 commit_wait_ms: described.commit_wait_ms,
                 abstained_ms_ago: described.abstained_ms_ago,
+                old_committed_index: described.old_committed_index,
+                forwarding_stalled_ms_ago: described.forwarding_stalled_ms_ago,
                 removal_waits_for_clock: described.removal_waits_for_clock,
                 archive_configured: described.archive_configured,
                 archive_problem: described.archive_problem,

@@ -3,6 +3,7 @@
 mod client;
 mod codec;
 mod server;
+mod standstill;
 
 pub(super) use client::Forwarder;
 pub use server::accept;

@@ -8,7 +8,7 @@ use tidemark_raft::peer::{PeerError, Stream};
 use tokio::time::Instant;
 
 use super::codec::{decode_request, encode_answer};
-use crate::write_path::{SaveTrace, WritePath, WriteRequest, router::api_error};
+use crate::write_path::{SaveTrace, WritePath, WriteRequest, request::SubmitError, router::api_error};
 
 /// Forwarded requests of one stream that are in the sequencer at once.
 const IN_FLIGHT: usize = 8_192;
@@ -18,17 +18,25 @@ pub fn accept(
     write_path: WritePath,
     requests: Stream<ForwardRequest>,
 ) -> Stream<Result<ForwardResponse, PeerError>> {
+    let mut sender = None;
     let answers = requests.map(move |request| {
         let write_path = write_path.clone();
-        async move { Ok(answer(&write_path, request).await) }
+        let traffic = write_path.inner.raft.contacts().traffic();
+        let is_wanted = request.sender_id == 0
+            || sender
+                .get_or_insert_with(|| traffic.with(request.sender_id))
+                .admit_request(request.request_id);
+        async move { Ok(answer(&write_path, request, is_wanted).await) }
     });
     answers.buffer_unordered(IN_FLIGHT).boxed()
 }
 
-async fn answer(write_path: &WritePath, request: ForwardRequest) -> ForwardResponse {
+async fn answer(write_path: &WritePath, request: ForwardRequest, is_wanted: bool) -> ForwardResponse {
     let arrived = Instant::now();
     let deadline = arrived + Duration::from_millis(request.timeout_ms.into());
     let result = match decode_request(request.kind) {
+        // A caller that still waits sends it again.
+        _ if !is_wanted => Err(api_error(SubmitError::NotLeader)),
         Ok(work) => {
             let trace = matches!(work, WriteRequest::Append(_))
                 .then(|| SaveTrace::of_member(write_path.telemetry(), &request.trace, arrived));

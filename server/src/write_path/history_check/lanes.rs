@@ -42,6 +42,7 @@ struct Job {
 pub(in crate::write_path) struct Lanes {
     short: Mutex<Waiting>,
     long: Semaphore,
+    lookups: Semaphore,
     pub(in crate::write_path) costly: CostlyConditions,
     raft: Handle,
     environment: Environment,
@@ -66,6 +67,7 @@ impl Lanes {
         Arc::new(Self {
             short: Mutex::default(),
             long: Semaphore::new(options.threads),
+            lookups: Semaphore::new(options.threads),
             costly: CostlyConditions::default(),
             raft: raft.clone(),
             environment: environment.clone(),
@@ -100,8 +102,18 @@ impl Lanes {
         Ok(self.check_alone(request, deadline).await)
     }
 
+    /// Checks a request without conditions. It searches nothing, so it does not queue behind the long checks.
+    pub(in crate::write_path) async fn look_up(
+        self: &Arc<Self>,
+        request: Arc<AppendRequest>,
+        deadline: Instant,
+    ) -> Option<HistoryCheck> {
+        let _permit = tokio::time::timeout_at(deadline, self.lookups.acquire()).await.ok()?.ok()?;
+        self.check_alone(request, deadline).await.0
+    }
+
     /// Checks `request` at once, on a thread and a snapshot of its own. `None`: the database cannot be read.
-    pub(in crate::write_path) async fn check_alone(
+    async fn check_alone(
         self: &Arc<Self>,
         request: Arc<AppendRequest>,
         deadline: Instant,
