@@ -1102,7 +1102,7 @@ type MemberInfo struct {
 	Replication *Replication `protobuf:"bytes,50,opt,name=replication,proto3" json:"replication,omitempty"`
 	// The time since its forwarded requests last failed to reach a leader whose heartbeats arrived. Absent: not since it started.
 	ForwardingStalledMsAgo *uint64 `protobuf:"varint,51,opt,name=forwarding_stalled_ms_ago,json=forwardingStalledMsAgo,proto3,oneof" json:"forwarding_stalled_ms_ago,omitempty"`
-	// The last committed entry that it has had for five seconds. 0: none, or its release does not report it.
+	// The last committed entry that it has had for five seconds, or since before its start. 0: none, or its release does not report it.
 	OldCommittedIndex uint64 `protobuf:"varint,52,opt,name=old_committed_index,json=oldCommittedIndex,proto3" json:"old_committed_index,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache

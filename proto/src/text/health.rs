@@ -345,12 +345,10 @@ fn replica(member: &MemberInfo, cluster: &GetClusterInfoResponse) -> Option<Prob
         problem(what, "The leader sends one by itself.")
     } else if let Some(lag) = lag(member, leader) {
         Some(lag)
-    } else if let Some(lacking) = lacking_entries(member, cluster).filter(|_| !leader.reachable) {
-        let what = format!(
-            "node {id} lacks committed entries ({}), and the leader cannot be asked why",
-            grouped(lacking)
-        );
-        problem(what, "Check the network between it and the leader.")
+    } else if let Some(lacking) = lacking_entries(member, cluster) {
+        let why = if leader.reachable { "" } else { ", and the leader cannot be asked why" };
+        let what = format!("node {id} lacks committed entries ({}){why}", grouped(lacking));
+        problem(what, "If this lasts, check the network between it and the leader.")
     } else if member.role() == Role::Candidate {
         let next = format!("Check the network from node {} to {}.", leader.node_id, member.peer_address);
         problem(format!("node {id} stands for election: it does not hear the leader"), &next)

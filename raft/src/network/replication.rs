@@ -195,9 +195,11 @@ impl Replication {
         first_lacking.map_or(Duration::ZERO, |(at, _)| at.elapsed())
     }
 
-    /// Where the log has ended `age` ago, at least; 0 if this member was not running then.
+    /// Where the log has ended `age` ago, or when this member started, if that is later.
     pub(crate) fn log_end_before(&self, age: Duration) -> u64 {
-        self.log_ends.lock().iter().rev().find(|(at, _)| at.elapsed() >= age).map_or(0, |(_, end)| *end)
+        let ends = self.log_ends.lock();
+        let old = ends.iter().rev().find(|(at, _)| at.elapsed() >= age);
+        old.or(ends.front()).map_or(0, |(_, end)| *end)
     }
 
     /// How long this member has led in `term`.

@@ -727,7 +727,7 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
   forwardingStalledMsAgo?: bigint | undefined;
 
   /**
-   * The last committed entry that it has had for five seconds. 0: none, or its release does not report it.
+   * The last committed entry that it has had for five seconds, or since before its start. 0: none, or its release does not report it.
    *
    * @generated from field: uint64 old_committed_index = 52;
    */

@@ -7063,7 +7063,7 @@ pub struct MemberInfo {
     /// The time since its forwarded requests last failed to reach a leader whose heartbeats arrived. Absent: not since it started.
     #[prost(uint64, optional, tag = "51")]
     pub forwarding_stalled_ms_ago: ::core::option::Option<u64>,
-    /// The last committed entry that it has had for five seconds. 0: none, or its release does not report it.
+    /// The last committed entry that it has had for five seconds, or since before its start. 0: none, or its release does not report it.
     #[prost(uint64, tag = "52")]
     pub old_committed_index: u64,
 }

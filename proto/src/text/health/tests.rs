@@ -167,6 +167,19 @@ fn a_member_that_a_new_leader_knows_nothing_of_is_up_to_date_only_without_any_la
     }
 }
 
+/// After a restart of the others, the leader's date of a lag is too recent.
+#[test]
+fn a_lag_behind_old_entries_is_named_and_one_behind_new_entries_is_not() {
+    let said_at = |old_by: u64| {
+        said(|cluster| {
+            cluster.members[1].last_log_index -= 3;
+            cluster.members[2].old_committed_index = cluster.members[2].committed_index - old_by;
+        })
+    };
+    assert_eq!(said_at(1)[0], "Problem: node 2 lacks committed entries (2)");
+    assert_eq!(said_at(3), said(|_| {}));
+}
+
 #[test]
 fn a_lag_is_named_although_the_leader_does_not_respond() {
     let said = said(|cluster| {
