@@ -121,8 +121,8 @@ impl Api {
     }
 
     /// Without `OBSERVE`: what a client needs to find the leader.
-    pub(super) async fn visible_cluster(&self, pass: &Pass) -> v1::GetClusterInfoResponse {
-        let info = self.cluster_info().await;
+    pub(super) async fn visible_cluster(&self, pass: &Pass, deadline: Instant) -> v1::GetClusterInfoResponse {
+        let info = self.cluster_info_by(deadline).await;
         if pass.restricted().is_none_or(|caller| caller.may(Observe, "", None)) {
             return info;
         }

@@ -248,6 +248,25 @@ fn distant_members_whose_messages_are_often_late_elect_no_other_leader() {
     });
 }
 
+/// Each node once waited longer for a silent member than a client waits for the node, so no client could connect.
+#[test]
+fn distant_members_describe_the_cluster_in_time_although_one_is_silent() {
+    each_seed(async |cluster, leader| {
+        let way = Duration::from_millis(75);
+        cluster.network.set_quality(Quality { delay_min: way, delay_max: way, ..Quality::GOOD });
+        sleep(15 * SECOND).await;
+        let [silent, follower] = others(cluster, leader)[..] else { panic!("there are three nodes") };
+        node(cluster, silent).executor.pause();
+        for asked in [leader, follower] {
+            let began = Instant::now();
+            let info = node(cluster, asked).api.cluster_info_by(began + SECOND * 8 / 10).await;
+            assert!(began.elapsed() < SECOND * 9 / 10, "node {asked} took {:?}", began.elapsed());
+            assert_eq!(info.members.iter().filter(|member| member.reachable).count(), 2);
+        }
+        node(cluster, silent).executor.resume();
+    });
+}
+
 /// Clocks were once not compared beyond 100 ms, so such a leader expired events and fired schedules a day early.
 #[test]
 fn a_distant_member_whose_clock_is_a_day_ahead_stamps_the_right_time() {

@@ -188,10 +188,19 @@ impl Api {
 
     /// Every member, asked now.
     pub async fn cluster_info(&self) -> v1::GetClusterInfoResponse {
+        self.cluster_info_by(Instant::now() + DISTANT_DESCRIBE_TIMEOUT).await
+    }
+
+    /// The same, but distant members get no more time than is left until `deadline`. A client that looks for the leader waits for only a
+    /// second, and would take this node for dead.
+    pub async fn cluster_info_by(&self, deadline: Instant) -> v1::GetClusterInfoResponse {
         let status = self.raft.status();
         let identity = self.raft.identity();
-        let mut asked: FuturesUnordered<_> =
-            status.members.iter().map(|member| async move { (member, self.ask(member).await) }).collect();
+        let mut asked: FuturesUnordered<_> = status
+            .members
+            .iter()
+            .map(|member| async move { (member, self.ask(member, deadline).await) })
+            .collect();
         let (mut members, mut reports) = (Vec::new(), Vec::new());
         let mut replications = BTreeMap::new();
         while let Some((member, mut described)) = asked.next().await {
@@ -244,13 +253,21 @@ impl Api {
         }
     }
 
-    async fn ask(&self, member: &MemberStatus) -> Result<peer::DescribeResponse, PeerError> {
+    async fn ask(
+        &self,
+        member: &MemberStatus,
+        deadline: Instant,
+    ) -> Result<peer::DescribeResponse, PeerError> {
         if member.node_id == self.raft.identity().node_id {
             return Ok(self.describe().await);
         }
         let (peer, asked) = (self.raft.peer(member), self.raft.contacts().ask());
-        let timeout =
-            self.raft.patience_with(member.node_id).clamp(DESCRIBE_TIMEOUT, DISTANT_DESCRIBE_TIMEOUT);
+        let left = deadline.saturating_duration_since(Instant::now());
+        let timeout = self
+            .raft
+            .patience_with(member.node_id)
+            .min(left)
+            .clamp(DESCRIBE_TIMEOUT, DISTANT_DESCRIBE_TIMEOUT);
         let answer = tokio::time::timeout(timeout, peer.describe(peer::DescribeRequest::default())).await;
         let described = answer.unwrap_or(Err(PeerError::TimedOut))?;
         self.raft.contacts().learn_clock(member.node_id, asked, described.wall_clock_ms);

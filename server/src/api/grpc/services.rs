@@ -283,7 +283,7 @@ service! {
         let Admitted { api, pass, deadline, .. } = self.admit(request).await?;
         Ok(Response::new(match silent_leader {
             Some(silent) => probes::successor(api, silent, deadline).await,
-            None => api.visible_cluster(&pass).await,
+            None => api.visible_cluster(&pass, deadline).await,
         }))
     }
 
