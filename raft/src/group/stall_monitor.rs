@@ -186,6 +186,9 @@ impl Handle {
     /// The last committed entry that this member has had for so long that every other one should have it too. A restart forgets
     /// the ages of entries, so all from before it count.
     pub fn old_committed_index(&self) -> u64 {
+        if seeded!(StatusIgnoresWaiting) {
+            return 0;
+        }
         let old_end = self.contacts().replication.log_end_before(Duration::from_millis(text::WAIT_MS));
         old_end.min(self.status().committed_index)
     }
