@@ -209,7 +209,8 @@ impl<'a> Session<'a> {
         let (mut quiet_since, mut is_replaced) = (Instant::now(), false);
         while open {
             tokio::select! {
-                outgoing = inbox.recv(), if !is_replaced => match outgoing {
+                // Without room, sending would hold up the checks.
+                outgoing = inbox.recv(), if !is_replaced && self.requests.capacity() > 0 => match outgoing {
                     Some(outgoing) => {
                         if self.pending.is_empty() {
                             quiet_since = Instant::now();
