@@ -7,6 +7,7 @@ mod future;
 mod identity;
 mod level;
 mod lost;
+pub(crate) mod page_budget;
 mod readiness;
 mod short_lane;
 mod stats;
@@ -31,6 +32,7 @@ use tokio::{sync::watch, time::Instant};
 
 use self::{
     lost::KnownTimeline,
+    page_budget::PageBudget,
     short_lane::ShortLane,
     stats::{ReadStats, TimedRead},
 };
@@ -84,6 +86,7 @@ pub(crate) struct StateReader {
     readiness: watch::Receiver<Readiness>,
     first_visible: Arc<FirstVisiblePositions>,
     short_lane: Arc<ShortLane>,
+    pub(crate) page_budget: PageBudget,
     stats: ReadStats,
     telemetry: Arc<RequestTelemetry>,
     /// The cluster's nonce, which never changes.
@@ -108,6 +111,7 @@ impl StateReader {
             limits,
             readiness,
             first_visible: Arc::default(),
+            page_budget: PageBudget::default(),
             stats: ReadStats::default(),
             telemetry,
             nonce: OnceLock::new(),

@@ -2,7 +2,8 @@
 //!
 //! **Invariants**: the cursor has one owner. A batch is checked whole before any of it is sent: the first row may be the
 //! cursor's own, every other one must be further on. The next batch is read while the one before is being sent, and no
-//! other one, so a subscriber that is slow costs one batch and is never dropped for it. A wake-up is taken before the read
+//! other one, so a subscriber that is slow costs a few batches, which shrink when there are many such, and is never dropped for it.
+//! A wake-up is taken before the read
 //! that it is for.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
@@ -28,7 +29,7 @@ use super::{
 };
 use crate::{
     convert::{errors, event_batch, position_to_message},
-    reads::{ReadLevel, StateReader},
+    reads::{ReadLevel, StateReader, page_budget::PageShare},
 };
 
 /// Messages of a subscription. An error is the last item.
@@ -97,6 +98,7 @@ impl Reader {
         let first = v1::catch_up_subscribe_to_events_response::Item::Started(started);
         let now = Instant::now();
         let running = Running {
+            share: self.reads.page_budget.share(BATCH_BYTES),
             reader: self,
             due: Some(first),
             ahead: None,
@@ -123,6 +125,7 @@ type Item = v1::catch_up_subscribe_to_events_response::Item;
 
 struct Running {
     reader: Reader,
+    share: PageShare,
     /// To be sent next, whatever else there is.
     due: Option<Item>,
     /// The next read, which runs while the previous batch is being sent.
@@ -142,6 +145,7 @@ struct Batch {
     /// Everything up to here was looked at.
     reached: Position,
     events: usize,
+    bytes: usize,
     /// Absent if nothing is for the subscriber.
     batch: Option<v1::EventBatch>,
     /// Whether nothing more is visible in that view.
@@ -160,9 +164,10 @@ impl Batch {
         let (reached, is_all) = (cursor.reached(&page), page.next.is_none());
         let rows = cursor.advance(page)?;
         let events = rows.len();
+        let bytes = rows.iter().map(|(_, value)| value.len()).sum();
         let batch = (events > 0).then(|| event_batch::batch(rows)).transpose();
         let batch = batch.map_err(|fault| errors::fault(&fault))?.map(|batch| batch.with_more(!is_all));
-        Ok(Self { cursor, reached, events, batch, is_all, clock_ms, awaited: None })
+        Ok(Self { cursor, reached, events, bytes, batch, is_all, clock_ms, awaited: None })
     }
 }
 
@@ -188,6 +193,7 @@ impl Running {
                 return Ok(item);
             }
             if !self.must_read {
+                self.share.rest();
                 self.wait().await?;
                 continue;
             }
@@ -238,12 +244,13 @@ impl Running {
             }
             None => {
                 let quiet = self.begins_to_read().filter(|_| !self.is_catching_up);
-                self.reader.look(quiet).await?
+                self.reader.look(quiet, self.share.next_page_bytes()).await?
             }
         };
         // The boundary or the lease may have gone while the batch was read.
         self.reader.check()?;
         self.reader.cursor = look.cursor;
+        self.share.note_page(look.bytes);
         if let Some(registration) = &self.reader.registration {
             registration.advanced(look.reached, look.events);
         }
@@ -259,7 +266,8 @@ impl Running {
             }
         } else if let Cursor::After { from, .. } = look.cursor {
             self.begins_to_read();
-            let mut ahead = Box::pin(maybe_done(self.reader.read_from(from, None)));
+            let reading = self.reader.read_from(from, None, self.share.next_page_bytes());
+            let mut ahead = Box::pin(maybe_done(reading));
             // It begins when it is first asked for.
             let _ = futures::poll!(ahead.as_mut());
             self.ahead = Some(ahead);
@@ -315,22 +323,22 @@ impl Reader {
     }
 
     /// What comes next from where the cursor is. No match lies between the cursor and `quiet`.
-    async fn look(&self, quiet: Option<Frontier>) -> Result<Batch, ApiError> {
+    async fn look(&self, quiet: Option<Frontier>, bytes_max: usize) -> Result<Batch, ApiError> {
         match self.cursor {
             Cursor::Latest => self.latest().await,
-            Cursor::After { from, .. } => self.read_from(from, quiet).await,
+            Cursor::After { from, .. } => self.read_from(from, quiet, bytes_max).await,
         }
     }
 
     /// What comes next from `from` on. The batch is made where it is read, so that sending the one before is not held up.
-    fn read_from(&self, from: Position, quiet: Option<Frontier>) -> PendingBatch {
+    fn read_from(&self, from: Position, quiet: Option<Frontier>, bytes_max: usize) -> PendingBatch {
         let cursor = self.cursor;
         let request = PageRequest {
             from: Some(from),
             until: None,
             direction: Direction::Ascending,
             count_max: BATCH_EVENTS,
-            bytes_max: BATCH_BYTES,
+            bytes_max,
         };
         let look = self.view(request, quiet, move |page, clock_ms, awaited| {
             Batch::new(cursor, page, clock_ms).map(|batch| Batch { awaited, ..batch })

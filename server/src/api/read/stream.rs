@@ -22,7 +22,7 @@ use crate::{
         validate::{self, ValidStream},
     },
     convert::{errors, position_to_message},
-    reads::ReadLevel,
+    reads::{ReadLevel, page_budget::PageShare},
 };
 
 /// Messages of one read. An error is the last item.
@@ -49,6 +49,7 @@ struct Reading {
     left: u64,
     context: Position,
     deadline: Instant,
+    share: PageShare,
 }
 
 impl Api {
@@ -74,6 +75,7 @@ impl Api {
             context: Position::NONE,
             request,
             deadline,
+            share: self.reads.page_budget.share(MESSAGE_BYTES),
         };
         let messages = futures::stream::unfold(Some(reading), |reading| async {
             let mut reading = reading?;
@@ -94,6 +96,7 @@ impl Reading {
             return Err(ApiError::Stopping);
         }
         let (page, state) = self.page().await?;
+        self.share.note_page(page.events.iter().map(|(_, value)| value.len()).sum());
         let is_first = self.end.is_none();
         self.end.get_or_insert(page.frontier);
         self.context = self.context.max(largest(&page));
@@ -120,7 +123,7 @@ impl Reading {
             until: self.end.filter(|_| self.request.direction == Direction::Ascending),
             direction: self.request.direction,
             count_max: usize::try_from(self.left).unwrap_or(usize::MAX).min(MESSAGE_EVENTS),
-            bytes_max: MESSAGE_BYTES,
+            bytes_max: self.share.next_page_bytes(),
         };
         // What a later view needs is in the first one already.
         let (level, deadline) = match self.end {
