@@ -113,6 +113,11 @@ impl RelayStatusGuard {
         self.change(|shown| (shown.state, shown.last_error) = (state, error));
     }
 
+    /// Nothing is left to publish, so whatever was in the way is solved.
+    pub(crate) fn recovered(&self) {
+        self.change(|shown| shown.last_error.clear());
+    }
+
     /// The stream has everything up to `position`.
     pub(crate) fn reached(&self, position: Position) {
         self.change(|shown| shown.position = Some(position));
@@ -124,6 +129,7 @@ impl RelayStatusGuard {
             shown.state = v1::RelayState::Running;
             shown.position = position.or(shown.position);
             shown.published += 1;
+            shown.last_error.clear();
         });
     }
 }

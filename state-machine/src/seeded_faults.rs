@@ -270,8 +270,12 @@ mod planted {
         BasisIgnoresCluster,
         /// An append loses its basis when the guard of a rename is added.
         GuardDropsBasis,
-        /// The values of a consumer whose node has failed go to other consumers at once.
+        /// The values of a consumer whose stream has ended go to other consumers at once.
         CutOffCountsAsLeft,
+        /// The events of a consumer that has crashed are delivered together again, and all are parked.
+        CrashBlamesAll,
+        /// A relay names the id of the previous message in a cluster of NATS too.
+        RelayChainsInCluster,
         /// A node serves although it cannot read the records after its cluster's last one.
         ServesInDoubt,
         /// A promotion does not check that its standbys can start.
@@ -288,7 +292,7 @@ mod planted {
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 124] = [
+        pub const ALL: [(&'static str, Self); 126] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -407,6 +411,8 @@ mod planted {
             ("basis-ignores-cluster", Self::BasisIgnoresCluster),
             ("guard-drops-basis", Self::GuardDropsBasis),
             ("cut-off-counts-as-left", Self::CutOffCountsAsLeft),
+            ("crash-blames-all", Self::CrashBlamesAll),
+            ("relay-chains-in-cluster", Self::RelayChainsInCluster),
             ("serves-in-doubt", Self::ServesInDoubt),
             ("promotes-unchecked", Self::PromotesUnchecked),
             ("take-over-ignores-erasures", Self::TakeOverIgnoresErasures),

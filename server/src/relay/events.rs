@@ -11,7 +11,7 @@ use async_nats::jetstream::{
     self,
     context::{PublishError, PublishErrorKind},
     publish::PublishAck,
-    stream::{Info, Stream},
+    stream::Stream,
 };
 use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
@@ -19,6 +19,7 @@ use tidemark_proto::v1::{self, catch_up_subscribe_to_events_response::Item};
 use tidemark_state_machine::{
     Boundary, PositionReader, PositionRejection,
     command::{PositionAction, PositionCommit},
+    seeded,
 };
 use tidemark_storage::Position;
 use tokio::{sync::watch, time::Instant};
@@ -27,6 +28,7 @@ use super::{
     BACKOFF_MAX, BACKOFF_MIN, Shared, Stop,
     message::{self, End, Messages},
     owner::Owner,
+    requests::{is_clustered, leader_of},
     stream::{Opened, message_bytes_max, removal},
 };
 use crate::{
@@ -39,6 +41,12 @@ const IN_FLIGHT: usize = 256;
 
 /// An acknowledgement that takes longer is lost.
 const ACK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Before that, after this long, the relay asks whether the stream has a leader that could still send it.
+const ACK_PATIENCE: Duration = Duration::from_secs(2);
+
+/// A relay of the cluster that had the stream before has stopped within this time, and what it had sent has arrived.
+const TAKE_OVER_LASTS: Duration = Duration::from_secs(3);
 
 /// A checkpoint is stored this often while there is something to store.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(1);
@@ -148,8 +156,8 @@ impl EventRelay {
             let known = *self.end.lock();
             let opened = self.open_stream(&context, known).await?;
             let end = opened.end;
-            // What was known may be beyond an end that the stream has lost.
-            *self.end.lock() = known.map(|_| end);
+            // A leader that was just replaced may describe too early an end. Only an acknowledgement proves that messages were lost.
+            *self.end.lock() = known.map(|known| if end.sequence < known.sequence { known } else { end });
             self.reached.send_if_modified(|reached| std::mem::replace(reached, end.position) != end.position);
             self.shown.reached(end.position);
             self.shown.is(v1::RelayState::Running);
@@ -165,13 +173,13 @@ impl EventRelay {
     async fn publish_after(
         &self,
         context: &jetstream::Context,
-        Opened { stream, own, mut end, later, parted }: Opened,
+        Opened { stream, own, mut end, later, parted, is_contested }: Opened,
     ) -> Result<std::convert::Infallible, Stop> {
         let (stream, mut checked_at) = (&stream, Instant::now());
         let mut messages = Messages {
             publisher: self.shared.publisher(&self.held),
             cluster: own.cluster,
-            is_pipelined: false,
+            is_chained: false,
             parted,
             incarnation: self.boundary.incarnation,
             bytes_max: self.bytes_max(&stream.cached_info().config),
@@ -181,6 +189,12 @@ impl EventRelay {
         let mut in_flight = VecDeque::<InFlight>::new();
         // Messages go alone until one is stored: after one that is refused, the next might have the number that fits.
         let mut window = 1;
+        // Each replica checks the id of the previous message against its memory, which lacks it after a catch-up. So in a cluster of NATS
+        // no message names it, and they go alone for as long as another history's relay may come between them.
+        let may_chain = !is_clustered(stream.cached_info()) || seeded!(RelayChainsInCluster);
+        let alone_until = (is_contested && !may_chain).then(|| Instant::now() + TAKE_OVER_LASTS);
+        let mut doubt = None;
+        let mut answered_at = Instant::now();
         // A replay into a purged stream waits until the duplicate window has passed.
         let replays = removal(&stream.cached_info().config).is_replayed(self.shared.options.missing_stream);
         loop {
@@ -191,12 +205,13 @@ impl EventRelay {
             while in_flight.len() < window
                 && let Some(event) = waiting.pop_front()
             {
-                messages.is_pipelined = !in_flight.is_empty();
+                let is_pipelined = !in_flight.is_empty();
+                messages.is_chained = is_pipelined && may_chain;
                 let position = position_from_message(&event.position.unwrap_or_default());
                 messages.parted = parted.filter(|_| later.last() > Some(&position));
                 if later.contains(&position) {
                     // The checkpoint must not pass messages that are not acknowledged.
-                    if messages.is_pipelined {
+                    if is_pipelined {
                         waiting.push_front(event);
                         break;
                     }
@@ -206,23 +221,38 @@ impl EventRelay {
                 }
                 let message = self.publish(context, stream, &mut messages, &event, end).await?;
                 end = message.end;
+                if !is_pipelined {
+                    answered_at = Instant::now();
+                }
                 in_flight.push_back(message);
             }
+            let is_waiting = !in_flight.is_empty();
             tokio::select! {
-                (message, answer) = first(&mut in_flight) => match answer {
-                    Ok(ack) if window == 1 && !replays && was_removed(&ack, end) => {
-                        end.sequence -= 1;
-                        self.advance(end);
+                biased;
+                (message, answer) = first(&mut in_flight) => {
+                    answered_at = Instant::now();
+                    doubt = None;
+                    match answer {
+                        Ok(ack) if window == 1 && !replays && was_removed(&ack, end) => {
+                            end.sequence -= 1;
+                            self.advance(end);
+                        }
+                        answer => {
+                            self.acknowledged(message.end, answer)?;
+                            if alone_until.is_none_or(|until| until <= answered_at) {
+                                window = IN_FLIGHT;
+                            }
+                        }
                     }
-                    answer => {
-                        self.acknowledged(message.end, answer)?;
-                        window = IN_FLIGHT;
-                    }
-                },
+                }
+                stop = async { doubt.get_or_insert_with(|| Box::pin(self.unanswered(stream, answered_at))).await }, if is_waiting => {
+                    return Err(stop);
+                }
                 message = events.next(), if waiting.is_empty() => {
                     match message.ok_or_else(|| Stop::Failed("the events ended".to_owned()))??.item {
                         Some(Item::Events(batch)) => waiting.extend(batch.into_events()?),
                         Some(Item::Heartbeat(_)) if in_flight.is_empty() => self.check_end(stream, own, end).await?,
+                        Some(Item::CaughtUp(_)) if in_flight.is_empty() => self.shown.recovered(),
                         Some(_) | None => {}
                     }
                 }
@@ -230,8 +260,26 @@ impl EventRelay {
         }
     }
 
-    async fn info(&self, stream: &Stream) -> Result<Info, Stop> {
-        stream.get_info().await.map_err(|error| self.failed("look at", error))
+    /// Ends if an acknowledgement that has been awaited `since` is overdue, and the stream's leader has changed or been away. A leader that
+    /// is only slow gets all of `ACK_TIMEOUT`. The question travels behind the messages, so on a slow link their acknowledgements come first.
+    async fn unanswered(&self, stream: &Stream, since: Instant) -> Stop {
+        if !is_clustered(stream.cached_info()) {
+            return std::future::pending().await;
+        }
+        let mut asked_at = since;
+        loop {
+            asked_at += ACK_PATIENCE;
+            tokio::time::sleep_until(asked_at).await;
+            let info = match self.info(stream).await {
+                Ok(info) => info,
+                Err(stop) => return stop,
+            };
+            let was_away = asked_at.elapsed() >= ACK_PATIENCE;
+            if was_away || leader_of(&info) != leader_of(stream.cached_info()) {
+                return self
+                    .failed("publish to", "its leader has failed before it acknowledged the messages");
+            }
+        }
     }
 
     fn bytes_max(&self, config: &jetstream::stream::Config) -> usize {

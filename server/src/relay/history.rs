@@ -21,6 +21,7 @@ use super::{
     events::EventRelay,
     message::{self, Origin, header},
     owner::Owner,
+    requests::{FETCH_EVERY, persist},
     stream::leaves_holes,
 };
 
@@ -243,7 +244,7 @@ impl EventRelay {
 
     /// Nothing if the stream has removed it.
     pub(super) async fn message(&self, stream: &Stream, number: u64) -> Result<Option<StreamMessage>, Stop> {
-        match stream.get_raw_message(number).await {
+        match persist(FETCH_EVERY, || stream.get_raw_message(number)).await {
             Ok(message) => Ok(Some(message)),
             Err(error) if error.kind() == RawMessageErrorKind::NoMessageFound => Ok(None),
             Err(error) => Err(self.failed(&format!("read message {number} of"), error)),

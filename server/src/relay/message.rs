@@ -154,8 +154,8 @@ pub(super) struct End {
 pub(super) struct Messages {
     pub(super) publisher: Publisher,
     pub(super) cluster: ClusterIdentity,
-    /// Whether the previous message is not acknowledged yet.
-    pub(super) is_pipelined: bool,
+    /// Whether the message names the id of the one before it.
+    pub(super) is_chained: bool,
     /// For [`PARTED`].
     pub(super) parted: Option<u64>,
     pub(super) incarnation: EventId,
@@ -218,7 +218,7 @@ impl Messages {
         if !seeded!(RelayFromCheckpoint) {
             // A second protection against repeats, within the stream's duplicate window.
             headers.insert(async_nats::header::NATS_MESSAGE_ID, origin(position));
-            if self.is_pipelined {
+            if self.is_chained {
                 // If another cluster's message has displaced the previous one, the number alone would still fit.
                 headers.insert(async_nats::header::NATS_EXPECTED_LAST_MESSAGE_ID, origin(end.position));
             }
@@ -291,7 +291,7 @@ mod tests {
             Messages {
                 publisher,
                 cluster: ClusterIdentity::new([1; 16], None),
-                is_pipelined: true,
+                is_chained: true,
                 parted: None,
                 incarnation: EventId::ZERO,
                 bytes_max,
@@ -352,7 +352,7 @@ mod tests {
         let messages = Messages {
             publisher,
             cluster: ClusterIdentity::new([1; 16], None),
-            is_pipelined: true,
+            is_chained: true,
             parted: None,
             incarnation: origin.incarnation,
             bytes_max: 1_000,

@@ -12,6 +12,7 @@ mod hints;
 mod history;
 mod message;
 mod owner;
+mod requests;
 mod resume;
 mod stream;
 mod supervisor;

@@ -19,6 +19,7 @@ use super::{
     history::{History, Overlap},
     message::{self, End},
     owner::Owner,
+    requests::{ASK_EVERY, FETCH_EVERY, persist},
     resume::{Evidence, Removal, Resume, resume},
 };
 use crate::{
@@ -41,6 +42,8 @@ pub(super) struct Opened {
     pub(super) later: BTreeSet<Position>,
     /// The number of the last message of the history that has published those.
     pub(super) parted: Option<u64>,
+    /// The relay of another cluster has had the stream last, and may not have noticed yet.
+    pub(super) is_contested: bool,
 }
 
 impl EventRelay {
@@ -52,12 +55,14 @@ impl EventRelay {
         // Check the lease first: a former holder must not continue from what its successor has published.
         self.check()?;
         let stream = self.find_or_create(context, published, &history).await?;
+        self.check_is_led(stream.cached_info())?;
         let (info, last) = (stream.cached_info(), self.last_message(&stream).await?);
         let own_last = last.as_ref().map(|last| self.own_position(last, &history)).transpose()?.flatten();
         let predecessor = self.check_claim(context, info, last.as_ref(), &history).await?;
         let parted = last.as_ref().and_then(|last| {
             if own_last.is_some() { message::header(last, message::PARTED) } else { Some(last.sequence) }
         });
+        let is_contested = predecessor.is_some() || last.is_some() && own_last.is_none();
         let last = last.map(|last| last.sequence);
         // A message may have come between the two questions.
         let sequence = info.state.last_sequence.max(last.unwrap_or(0));
@@ -129,11 +134,18 @@ impl EventRelay {
             tracing::warn!(stream = self.stream, after = %position, %published, "a relay publishes again what its stream lacks");
         }
         // Events that the boundary has removed cannot come again. The next message names the last of them, which shows the gap.
-        Ok(Opened { stream, own, end: End { sequence, position: position.max(removed_to) }, later, parted })
+        Ok(Opened {
+            stream,
+            own,
+            end: End { sequence, position: position.max(removed_to) },
+            later,
+            parted,
+            is_contested,
+        })
     }
 
     pub(super) async fn find(&self, context: &Context, name: &str) -> Result<Option<Stream>, Stop> {
-        context.get_stream(name).await.map(Some).or_else(|error| match error.kind() {
+        persist(ASK_EVERY, || context.get_stream(name)).await.map(Some).or_else(|error| match error.kind() {
             GetStreamErrorKind::JetStream(answer) if answer.error_code() == ErrorCode::STREAM_NOT_FOUND => {
                 Ok(None)
             }
@@ -185,7 +197,8 @@ impl EventRelay {
             return Ok(None);
         }
         // The very last number may be that of a message that was removed.
-        let message = stream.get_last_raw_message_by_subject(&self.subjects()).await;
+        let subjects = self.subjects();
+        let message = persist(FETCH_EVERY, || stream.get_last_raw_message_by_subject(&subjects)).await;
         message.map(Some).map_err(|error| self.failed("read the last message of", error))
     }
 
@@ -227,7 +240,7 @@ impl EventRelay {
 
     /// Whether a client deleted this very message, and no limit of the stream did.
     async fn was_deleted(&self, stream: &Stream, number: u64) -> Result<bool, Stop> {
-        let info = stream.get_info().await.map_err(|error| self.failed("look at", error))?;
+        let info = self.info(stream).await?;
         Ok(number > info.state.first_sequence && !leaves_holes(&info.config))
     }
 
