@@ -70,6 +70,12 @@ impl ConsumeStream {
         self.is_fan_out
     }
 
+    /// Its group has an order, so its end gives no event back.
+    pub(crate) fn is_ordered(&self) -> bool {
+        let definition = self.started().and_then(|started| started.group.as_ref()?.definition.as_ref());
+        definition.is_some_and(|definition| !definition.ordered_by.is_empty())
+    }
+
     pub(crate) fn started(&self) -> Option<&v1::ConsumeStarted> {
         self.started.get()
     }

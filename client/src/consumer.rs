@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tidemark_proto::v1::consume_response::Item;
 use tidemark_proto::v1::groups_client::GroupsClient;
+use tidemark_proto::v1::settle_request::Verdict;
 use tidemark_proto::{ApiError, v1};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -42,7 +43,8 @@ const WORKED_AFTER: Duration = Duration::from_secs(1);
 /// to this consumer or another, and an earlier [`Delivery`] can no longer be settled.
 ///
 /// # Stopping
-/// Dropping the consumer returns its unsettled events to the group, and each of them has used up an attempt.
+/// Dropping the consumer returns its unsettled events to the group, and each of them has used up an attempt. An ordered group
+/// holds them until they time out.
 /// [`stop`](Self::stop) spares the events that the application has not seen.
 ///
 /// ```no_run
@@ -130,9 +132,18 @@ impl Consumer {
     /// Ends the consumer, and [releases](Delivery::release) the events that [`next`](Self::next) has not returned yet.
     /// Settle the other events first.
     pub async fn stop(self) {
+        if let Some(stream) = self.inbox.stream().filter(|stream| stream.is_ordered() && self.credit() > 0) {
+            // Any release takes the credit away, so no event is in transit after its response. No delivery has this tag.
+            stream.settle(v1::DeliveryTag::default(), Verdict::Release(v1::Release {})).await;
+        }
         let untried = self.inbox.take_all();
         // An event whose release fails is delivered again all the same.
         join_all(untried.iter().map(Delivery::release)).await;
+    }
+
+    /// Whether it is connected to a group that has an order.
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.inbox.stream().is_some_and(|stream| stream.is_ordered())
     }
 
     /// Whether a node has accepted the consumer.
@@ -261,7 +272,7 @@ impl StreamTask {
         match item {
             Item::Started(started) => {
                 self.warn_of_difference(&started);
-                self.inbox.started();
+                self.inbox.started(stream);
                 stream.start(started);
                 return Ok(());
             }

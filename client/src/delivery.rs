@@ -31,6 +31,8 @@ pub struct Delivery {
     /// How often the event was delivered, this time included.
     pub attempt: u32,
     tag: v1::DeliveryTag,
+    /// It is only a new tag for an event that an earlier stream has brought.
+    pub(crate) is_carried_over: bool,
     stream: Arc<ConsumeStream>,
 }
 
@@ -45,9 +47,9 @@ impl std::fmt::Debug for Delivery {
 
 impl Delivery {
     pub(crate) fn new(stream: &Arc<ConsumeStream>, delivery: v1::Delivery) -> Self {
-        let v1::Delivery { event, delivery_tag, attempt } = delivery;
+        let v1::Delivery { event, delivery_tag, attempt, is_carried_over } = delivery;
         let tag = v1::DeliveryTag { delivery_tag, attempt };
-        Self { event: event.unwrap_or_default(), attempt, tag, stream: stream.clone() }
+        Self { event: event.unwrap_or_default(), attempt, tag, is_carried_over, stream: stream.clone() }
     }
 
     /// Acknowledges the event: it was handled.
@@ -99,6 +101,10 @@ impl Delivery {
     /// Tells the group from others that have had its name: the incarnation of its boundary, and its epoch.
     pub(crate) fn group_life(&self) -> (u64, u64) {
         self.group().map_or((0, 0), |group| (group.incarnation, group.epoch))
+    }
+
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.stream.is_ordered()
     }
 
     /// `release`, if the node knows that verdict.

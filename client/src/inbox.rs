@@ -4,12 +4,13 @@
 //! arrives: what had arrived over a stream that broke is forgotten, comes again, and uses no credit twice.
 
 use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use tidemark_proto::v1;
 use tokio::sync::Notify;
 
-use crate::consume_stream::CreditSource;
+use crate::consume_stream::{ConsumeStream, CreditSource};
 use crate::delivery::Delivery;
 use crate::error::Error;
 
@@ -31,6 +32,8 @@ struct State {
     unsent_credit: u32,
     taken: Option<v1::Position>,
     was_started: bool,
+    /// The latest one that a node has accepted.
+    stream: Weak<ConsumeStream>,
 }
 
 impl Inbox {
@@ -43,6 +46,7 @@ impl Inbox {
             unsent_credit: 0,
             taken: None,
             was_started: false,
+            stream: Weak::new(),
         };
         Self { state: Mutex::new(state), arrived: Notify::new(), granted: Notify::new() }
     }
@@ -69,8 +73,14 @@ impl Inbox {
     }
 
     /// A node has said that the consumer is there.
-    pub(crate) fn started(&self) {
-        self.state.lock().was_started = true;
+    pub(crate) fn started(&self, stream: &Arc<ConsumeStream>) {
+        let mut state = self.state.lock();
+        state.was_started = true;
+        state.stream = Arc::downgrade(stream);
+    }
+
+    pub(crate) fn stream(&self) -> Option<Arc<ConsumeStream>> {
+        self.state.lock().stream.upgrade()
     }
 
     pub(crate) fn was_started(&self) -> bool {
@@ -80,7 +90,9 @@ impl Inbox {
     /// Takes events in; none of them if there is not enough credit.
     pub(crate) fn put(&self, events: Vec<Delivery>) -> Result<(), TooMany> {
         let mut state = self.state.lock();
-        if state.events.len() + events.len() > (state.credit - state.unsent_credit) as usize {
+        if state.events.iter().chain(&events).filter(|event| !event.is_carried_over).count()
+            > (state.credit - state.unsent_credit) as usize
+        {
             return Err(TooMany);
         }
         state.events.extend(events);
@@ -111,7 +123,7 @@ impl Inbox {
             return Some(Err(failure));
         }
         let delivery = state.events.pop_front()?;
-        state.credit -= 1;
+        state.credit -= u32::from(!delivery.is_carried_over);
         state.taken = delivery.event.position.or(state.taken);
         Some(Ok(delivery))
     }

@@ -239,13 +239,14 @@ impl Worker {
     }
 
     /// How long handlers get to finish at the end. Those that take longer are dropped at their next `await`, and their
-    /// events go to other consumers. Default 20 s.
+    /// events go to other consumers: in an ordered group, only once that has happened. Default 20 s.
     pub fn grace(mut self, grace: Duration) -> Self {
         self.grace = grace.min(GRACE_MAX);
         self
     }
 
-    /// Handles events until the worker stops. Dropping the future returns all events in progress to the group at once.
+    /// Handles events until the worker stops. Dropping the future returns all events in progress to the group: at once, or
+    /// when they time out if the group is ordered.
     ///
     /// # Errors
     /// [`Error::Api`] if a node refuses the worker permanently, for example because there is no such group or it was
@@ -264,6 +265,7 @@ impl Worker {
             return Err(ApiError::invalid("change_query", "needs or_create, which has the new query").into());
         }
         self.open.credit = u32::try_from(self.limit).unwrap_or(u32::MAX).min(self.concurrency);
+        self.open.worker_id = rand::random::<[u8; 16]>().to_vec().into();
         let (handler, source) = (Arc::new(handler), self.passes_context.then(|| self.open.boundary.clone()));
         let handler = move |work: Work| {
             let context = source.as_ref().map(|boundary| RequestContext::caused_by(boundary, &work.event));

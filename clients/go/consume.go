@@ -51,7 +51,7 @@ func (c *consumer) consume(ctx context.Context) error {
 
 // serve receives from one node until that fails.
 func (c *consumer) serve(ctx context.Context, n *node, deadline time.Time) error {
-	open := &v1.ConsumeOpen{Boundary: c.boundary, Group: c.group, ConsumerName: c.options.Name}
+	open := &v1.ConsumeOpen{Boundary: c.boundary, Group: c.group, ConsumerName: c.options.Name, WorkerId: c.id}
 	c.locked(func() { open.Credit = uint32(c.wanted()) })
 	// If the group is gone after a start, somebody has deleted it, and it must stay so.
 	if c.definition != nil && !c.hasStarted {

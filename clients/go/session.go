@@ -29,6 +29,7 @@ const (
 	park
 	extend
 	release
+	again // A nack that uses up no attempt.
 )
 
 // verdictOf is what becomes of an event whose handler has returned err.
@@ -130,6 +131,8 @@ func (s *session) settleRequest(batch *settleBatch) *v1.SettleRequest {
 		request.Verdict = &v1.SettleRequest_Nack{Nack: message}
 	case park:
 		request.Verdict = &v1.SettleRequest_Park{Park: &v1.Park{Reason: v.reason}}
+	case again:
+		request.Verdict = &v1.SettleRequest_Nack{Nack: &v1.Nack{KeepsAttempt: true}}
 	case extend:
 		request.Verdict = &v1.SettleRequest_Extend{Extend: &v1.Extend{}}
 	case release:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -85,4 +86,22 @@ func TestInvalidWorkersAreRefused(t *testing.T) {
 		testkit.ErrorSays(t, testkit.ErrorOf(f.Client.Worker(f.Boundary, "g", options).Run(t.Context(), nil)), said)
 	}
 	testkit.ErrorSays(t, testkit.ErrorOf(f.Client.Worker(f.Boundary, "", tidemark.WorkerOptions{}).Run(t.Context(), nil)), "name of a group")
+}
+
+func TestAnOrderedEventIsGivenBackOnlyWhenItsHandlerHasEnded(t *testing.T) {
+	t.Parallel()
+	f := tidemarktest.New(t).Given(counted{1})
+	ctx, stop := context.WithCancel(t.Context())
+	group := &tidemark.Group{After: new(tidemark.Start), OrderedBy: "n"}
+	worker := f.Client.Worker(f.Boundary, "g", tidemark.WorkerOptions{Create: group, Grace: time.Millisecond})
+	var hasEnded atomic.Bool
+	summary := testkit.Must(worker.Run(ctx, func(ctx context.Context, _ tidemark.Work) error {
+		stop()
+		<-ctx.Done()
+		time.Sleep(300 * time.Millisecond)
+		hasEnded.Store(true)
+		return nil
+	}))
+	testkit.Equal(t, hasEnded.Load(), true)
+	testkit.Equal(t, summary, tidemark.Summary{GivenBack: 1})
 }

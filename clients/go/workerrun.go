@@ -3,6 +3,7 @@ package tidemark
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
@@ -28,15 +29,17 @@ type workerRun struct {
 	handlerCtx context.Context
 	logger     *slog.Logger
 	changed    signal
+	id         []byte // The same in all of its streams.
 
 	// The mutex guards these fields. All methods but run, locked, waitUntil and handle expect it to be held.
-	mu         sync.Mutex
-	session    *session
-	isStopping bool
-	inProgress map[eventKey]*delivery // The latest delivery of each event whose handler runs.
-	handled    []eventKey             // Successes that are not known to be acknowledged, the oldest first.
-	settling   int
-	summary    Summary
+	mu           sync.Mutex
+	session      *session
+	isStopping   bool
+	isAbandoning bool
+	inProgress   map[eventKey]*delivery // The latest delivery of each event whose handler runs.
+	handled      []eventKey             // Successes that are not known to be acknowledged, the oldest first.
+	settling     int
+	summary      Summary
 }
 
 // An eventKey names an event, whichever delivery has brought it.
@@ -59,6 +62,7 @@ func newWorkerRun(w *Worker, definition *v1.GroupDefinition, handler Handler) *w
 		handler:    handler,
 		logger:     w.client.options.Logger.With("boundary", w.boundary, "group", w.group),
 		changed:    newSignal(),
+		id:         []byte(rand.Text()),
 		inProgress: map[eventKey]*delivery{},
 	}
 }
@@ -78,10 +82,10 @@ func (r *workerRun) run(ctx context.Context) (summary Summary, err error) {
 
 	r.locked(r.stop)
 	r.waitUntil(r.options.Grace, func() bool { return len(r.inProgress) == 0 })
-	r.locked(r.giveAllBack)
+	r.locked(r.abandon)
 	cancelHandlers()
-	r.waitUntil(confirmTimeout, func() bool { return r.settling == 0 })
-	// The end of the stream returns whatever is not settled.
+	r.waitUntil(confirmTimeout, func() bool { return r.settling == 0 && len(r.inProgress) == 0 })
+	// The end of the stream returns whatever is not settled: in an ordered group, when it times out.
 	endStream()
 	consuming.Wait()
 	r.locked(func() { summary = r.summary })
@@ -143,7 +147,9 @@ func (r *workerRun) wanted() int {
 }
 
 func (r *workerRun) take(s *session, message *v1.Delivery) {
-	s.credit--
+	if !message.IsCarriedOver {
+		s.credit--
+	}
 	event := EventFromProto(cmp.Or(message.Event, &v1.Event{}))
 	key := eventKey{s.group.Incarnation, s.group.Epoch, event.Position}
 	d := &delivery{key, s, &v1.DeliveryTag{DeliveryTag: message.DeliveryTag, Attempt: message.Attempt}, time.Now()}
@@ -153,6 +159,9 @@ func (r *workerRun) take(s *session, message *v1.Delivery) {
 	case r.inProgress[key] != nil:
 		// The handler of an earlier delivery still runs, and its result settles this one.
 		r.inProgress[key] = d
+	case message.IsCarriedOver:
+		// It was lost with the stream, or its failure was. It comes again, with its data.
+		r.settle(d, verdict{kind: again})
 	case r.isStopping:
 		r.settle(d, verdict{kind: release})
 	default:
@@ -167,6 +176,9 @@ func (r *workerRun) finish(key eventKey, v verdict) {
 		return // It was given back.
 	}
 	delete(r.inProgress, key)
+	if r.isAbandoning {
+		v = verdict{kind: release}
+	}
 	if v.kind == ack {
 		r.handled = append(r.handled[max(len(r.handled)+1-maxRemembered, 0):], key)
 	}
@@ -197,11 +209,14 @@ func (r *workerRun) stop() {
 	}
 }
 
-func (r *workerRun) giveAllBack() {
-	for _, d := range r.inProgress {
-		r.settle(d, verdict{kind: release})
+// abandon gives back the events in progress. In an ordered group, each waits until its handler has ended.
+func (r *workerRun) abandon() {
+	r.isAbandoning = true
+	for key, d := range r.inProgress {
+		if d.session.group.GetDefinition().GetOrderedBy() == "" {
+			r.finish(key, verdict{kind: release})
+		}
 	}
-	clear(r.inProgress)
 }
 
 func (r *workerRun) settle(d *delivery, v verdict) {
@@ -215,7 +230,7 @@ func (r *workerRun) settle(d *delivery, v verdict) {
 func (r *workerRun) count(key eventKey, kind verdictKind, result v1.SettleResult) {
 	isParked := result == v1.SettleResult_SETTLE_RESULT_PARKED
 	switch {
-	case kind == extend:
+	case kind == extend || kind == again:
 	case kind == release:
 		r.summary.GivenBack++
 	case result != v1.SettleResult_SETTLE_RESULT_DONE && !isParked:

@@ -203,7 +203,7 @@ impl<N: Nodes> Consumer<N> {
     }
 
     fn receive(&mut self, delivery: v1::Delivery, is_calm: bool) {
-        let v1::Delivery { event, delivery_tag, attempt } = delivery;
+        let v1::Delivery { event, delivery_tag, attempt, .. } = delivery;
         let event = history::seen(event.into_iter().collect()).pop().expect("a delivery has its event");
         let event_id = event.event_id.clone();
         let (stream, asked, at) = (self.stream, self.asked, self.nodes.now());

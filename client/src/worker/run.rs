@@ -12,7 +12,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tidemark_proto::v1;
 use tidemark_proto::v1::settle_request::Verdict;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::Instrument;
 
@@ -42,6 +42,7 @@ struct EventInProgress {
     delivery: Delivery,
     /// When its acknowledgement timeout started.
     since: Instant,
+    handler: AbortHandle,
 }
 
 /// What is being settled, and how that ended.
@@ -131,15 +132,30 @@ where
                 let _ = self.step().await;
             }
         };
-        if timeout_at(until, finishing).await.is_ok() {
-            return self.summary;
+        if timeout_at(until, finishing).await.is_err() {
+            self.abandon().await;
         }
+        if self.consumer.is_ordered() {
+            // The end of the stream would not give back the events that are still on their way here.
+            let _ = timeout_at(Instant::now() + GIVE_BACK_TIMEOUT, self.consumer.stop()).await;
+        }
+        self.summary
+    }
+
+    /// Cancels the handlers, and gives their events back. In an ordered group it keeps those whose handlers do not end: they time out.
+    async fn abandon(&mut self) {
         while let Some(finished) = self.handlers.try_join_next() {
             self.settle(finished);
         }
         self.handlers.abort_all();
-        for (key, EventInProgress { delivery, .. }) in std::mem::take(&mut self.in_progress) {
-            self.give_back(key, delivery);
+        if self.consumer.is_ordered() {
+            let ending = async { while self.handlers.join_next().await.is_some() {} };
+            let _ = timeout_at(Instant::now() + GIVE_BACK_TIMEOUT, ending).await;
+        }
+        for (key, EventInProgress { delivery, handler, .. }) in std::mem::take(&mut self.in_progress) {
+            if handler.is_finished() || !delivery.is_ordered() {
+                self.give_back(key, delivery);
+            }
         }
         let confirming = async {
             while let Some(outcome) = self.settling.next().await {
@@ -153,7 +169,6 @@ where
                 self.count(outcome);
             }
         }
-        self.summary
     }
 
     fn stop_taking(&mut self) {
@@ -205,7 +220,12 @@ where
             self.send(key, VerdictKind::Success, delivery, Verdict::Ack(v1::Ack {}));
         } else if let Some(in_progress) = self.in_progress.get_mut(&key) {
             // The handler of an earlier delivery still runs; its result settles this one.
-            *in_progress = EventInProgress { delivery, since };
+            in_progress.delivery = delivery;
+            in_progress.since = since;
+        } else if delivery.is_carried_over {
+            // It was lost with the stream, or its failure was. It comes again, with its data.
+            let again = Verdict::Nack(v1::Nack { keeps_attempt: true, ..Default::default() });
+            self.send(key, VerdictKind::MoreTime, delivery, again);
         } else if self.intake == Intake::GivesBack {
             self.give_back(key, delivery);
         } else {
@@ -215,9 +235,8 @@ where
             self.left -= 1;
             let span = process_span([&delivery.event]);
             let work = Work { event: delivery.event.clone(), attempt: delivery.attempt };
-            self.in_progress.insert(key, EventInProgress { delivery, since });
             let handler = self.handler.clone();
-            self.handlers.spawn(async move {
+            let handler = self.handlers.spawn(async move {
                 // Within the task, because the handler may panic before it returns a future.
                 let handling = async move { handler(work).await }.instrument(span.clone());
                 let handled = AssertUnwindSafe(handling).catch_unwind().await;
@@ -226,6 +245,7 @@ where
                 }
                 (key, handled.unwrap_or_else(|panic| Err(panicked(panic.as_ref()))))
             });
+            self.in_progress.insert(key, EventInProgress { delivery, since, handler });
         }
     }
 

@@ -2061,7 +2061,10 @@ type ConsumeOpen struct {
 	AfterPosition *Position `protobuf:"bytes,6,opt,name=after_position,json=afterPosition,proto3" json:"after_position,omitempty"`
 	// If the group has another query than `create`, first change it as ChangeGroupQuery does without `confirm`, and with its
 	// permission. Do not set it when you reconnect, or the consumers of two releases would undo each other's change.
-	ChangeQuery   bool `protobuf:"varint,7,opt,name=change_query,json=changeQuery,proto3" json:"change_query,omitempty"`
+	ChangeQuery bool `protobuf:"varint,7,opt,name=change_query,json=changeQuery,proto3" json:"change_query,omitempty"`
+	// Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. In an ordered
+	// group, the new stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
+	WorkerId      []byte `protobuf:"bytes,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2143,6 +2146,13 @@ func (x *ConsumeOpen) GetChangeQuery() bool {
 		return x.ChangeQuery
 	}
 	return false
+}
+
+func (x *ConsumeOpen) GetWorkerId() []byte {
+	if x != nil {
+		return x.WorkerId
+	}
+	return nil
 }
 
 // Reports the result of one or more deliveries.
@@ -2498,7 +2508,8 @@ func (*Extend) Descriptor() ([]byte, []int) {
 }
 
 // Releasing also sets the consumer's credit to 0. Unless the consumer gives new credit, the end of its stream releases
-// its remaining events, such as deliveries that were in transit.
+// its remaining events, such as deliveries that were in transit; in an ordered group, only when they time out. No delivery follows the
+// response to a release. In an ordered group, release an event only when no handler works on it.
 type Release struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2809,7 +2820,10 @@ type Delivery struct {
 	Event       *Event                 `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
 	DeliveryTag []byte                 `protobuf:"bytes,2,opt,name=delivery_tag,json=deliveryTag,proto3" json:"delivery_tag,omitempty"`
 	// The first delivery is attempt 1.
-	Attempt       uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// A new tag for an event that an earlier stream with this `worker_id` has not settled. It uses no credit, and `event` has only a position.
+	// If no handler has the event or has finished it, reject it with `keeps_attempt`.
+	IsCarriedOver bool `protobuf:"varint,4,opt,name=is_carried_over,json=isCarriedOver,proto3" json:"is_carried_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2863,6 +2877,13 @@ func (x *Delivery) GetAttempt() uint32 {
 		return x.Attempt
 	}
 	return 0
+}
+
+func (x *Delivery) GetIsCarriedOver() bool {
+	if x != nil {
+		return x.IsCarriedOver
+	}
+	return false
 }
 
 type SettleResponse struct {
@@ -3105,7 +3126,7 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x04open\x18\x01 \x01(\v2\x18.tidemark.v1.ConsumeOpenH\x00R\x04open\x12\x18\n" +
 	"\x06credit\x18\x02 \x01(\rH\x00R\x06credit\x124\n" +
 	"\x06settle\x18\x03 \x01(\v2\x1a.tidemark.v1.SettleRequestH\x00R\x06settleB\x06\n" +
-	"\x04item\"\x93\x02\n" +
+	"\x04item\"\xb0\x02\n" +
 	"\vConsumeOpen\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12#\n" +
@@ -3113,7 +3134,8 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x06credit\x18\x04 \x01(\rR\x06credit\x124\n" +
 	"\x06create\x18\x05 \x01(\v2\x1c.tidemark.v1.GroupDefinitionR\x06create\x12<\n" +
 	"\x0eafter_position\x18\x06 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\x12!\n" +
-	"\fchange_query\x18\a \x01(\bR\vchangeQuery\"\xcc\x02\n" +
+	"\fchange_query\x18\a \x01(\bR\vchangeQuery\x12\x1b\n" +
+	"\tworker_id\x18\b \x01(\fR\bworkerId\"\xcc\x02\n" +
 	"\rSettleRequest\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x128\n" +
@@ -3159,11 +3181,12 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"Deliveries\x125\n" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\x15.tidemark.v1.DeliveryR\n" +
-	"deliveries\"q\n" +
+	"deliveries\"\x99\x01\n" +
 	"\bDelivery\x12(\n" +
 	"\x05event\x18\x01 \x01(\v2\x12.tidemark.v1.EventR\x05event\x12!\n" +
 	"\fdelivery_tag\x18\x02 \x01(\fR\vdeliveryTag\x12\x18\n" +
-	"\aattempt\x18\x03 \x01(\rR\aattempt\"d\n" +
+	"\aattempt\x18\x03 \x01(\rR\aattempt\x12&\n" +
+	"\x0fis_carried_over\x18\x04 \x01(\bR\risCarriedOver\"d\n" +
 	"\x0eSettleResponse\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x123\n" +

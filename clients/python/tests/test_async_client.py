@@ -160,3 +160,19 @@ async def test_close_leaves_no_task(address, boundary):
 async def test_a_client_belongs_to_one_event_loop(async_client, boundary):
     with pytest.raises(RuntimeError, match="another event loop"):
         await asyncio.to_thread(asyncio.run, async_client.save(boundary, PAID))
+
+
+async def test_an_ordered_event_goes_back_only_when_the_thread_of_its_handler_has_ended(async_client, boundary):
+    await async_client.save(boundary, PAID)
+    worker = async_client.worker(boundary, "g", create=Group(after=START, ordered_by="n"), grace=0.01)
+    loop, in_flight = asyncio.get_running_loop(), []
+
+    async def look_later():
+        worker.stop()
+        await asyncio.sleep(0.3)
+        in_flight.append((await group(async_client, boundary)).in_flight)
+
+    summary = await asyncio.wait_for(
+        worker.run(lambda _: asyncio.run_coroutine_threadsafe(look_later(), loop).result()), 30
+    )
+    assert (summary, in_flight) == (tm.Summary(given_back=1), [1])

@@ -14,6 +14,7 @@ type OnResult = (result: v1.SettleResult) => void;
 
 export const ACK: Verdict = { case: "ack", value: create(v1.AckSchema) };
 export const EXTEND: Verdict = { case: "extend", value: create(v1.ExtendSchema) };
+export const AGAIN: Verdict = { case: "nack", value: create(v1.NackSchema, { keepsAttempt: true }) };
 const RELEASE: Verdict = { case: "release", value: create(v1.ReleaseSchema) };
 
 const SETTLED_AT_ONCE_MAX = 256;

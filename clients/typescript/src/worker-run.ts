@@ -1,8 +1,9 @@
 // One run of a worker: keeps a stream open, runs handlers and settles their results.
 
+import { randomBytes } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { Attempts, type Cluster, hasWorked } from "./cluster.js";
-import { ACK, EXTEND, Session, type Verdict, verdictOf } from "./consume.js";
+import { ACK, AGAIN, EXTEND, Session, type Verdict, verdictOf } from "./consume.js";
 import { UnavailableError } from "./errors.js";
 import { eventOf } from "./events.js";
 import { Failure, failureOf } from "./failure.js";
@@ -45,6 +46,7 @@ type About = "success" | "failure" | "parking" | "giving back" | "time";
 export class Run {
   private session: Session | undefined;
   private attempts: Attempts | undefined;
+  private readonly workerId = randomBytes(16);
   private isStopping = false;
   private ended: { error: unknown } | undefined;
   /** The latest delivery of each event whose handler runs, and what tells that handler to give up. */
@@ -72,7 +74,7 @@ export class Run {
     const ended = this.cluster.closed.aborted ? { error: this.cluster.closed.reason } : this.ended;
     await this.finish();
     remove();
-    // The end of the stream returns whatever is not settled.
+    // The end of the stream returns whatever is not settled: in an ordered group, when it times out.
     this.ending.abort();
     await consuming;
     if (ended) throw ended.error;
@@ -91,11 +93,13 @@ export class Run {
     this.stop();
     await this.until(() => this.inProgress.size === 0, this.plan.graceMs);
     for (const [key, { delivery, abandon }] of this.inProgress) {
-      this.inProgress.delete(key);
       abandon.abort();
+      // In an ordered group, the next event of the value must wait until the handler has ended.
+      if (delivery.session.group.definition?.orderedBy) continue;
+      this.inProgress.delete(key);
       this.giveBack(delivery);
     }
-    await this.until(() => this.settling === 0, CONFIRM_TIMEOUT_MS);
+    await this.until(() => this.settling === 0 && this.inProgress.size === 0, CONFIRM_TIMEOUT_MS);
   }
 
   private async until(holds: () => boolean, timeoutMs?: number): Promise<void> {
@@ -131,7 +135,8 @@ export class Run {
   private async serve(node: Node, deadline: number): Promise<never> {
     const credit = this.wanted();
     // If the group is gone after a start, somebody has deleted it, and it must stay so.
-    const value = { ...this.plan.opening, credit, create: this.session ? undefined : this.plan.opening.create };
+    const definition = this.session ? undefined : this.plan.opening.create;
+    const value = { ...this.plan.opening, credit, create: definition, workerId: this.workerId };
     const opening = encode(v1.ConsumeRequestSchema, { item: { case: "open", value } });
     const stream = await node.stream(v1.Groups.method.consume, opening, { deadline, signal: this.ending.signal });
     let startedAt: number | undefined;
@@ -171,8 +176,8 @@ export class Run {
       this.session.addCredit(this.wanted() - this.session.credit);
   }
 
-  private take(session: Session, { event: message, deliveryTag, attempt }: v1.Delivery): void {
-    session.credit--;
+  private take(session: Session, { event: message, deliveryTag, attempt, isCarriedOver }: v1.Delivery): void {
+    if (!isCarriedOver) session.credit--;
     const event = eventOf(message ?? create(v1.EventSchema));
     const key = `${session.group.incarnation} ${session.group.epoch} ${event.position}`;
     const delivery = { key, session, tag: create(v1.DeliveryTagSchema, { deliveryTag, attempt }), since: now() };
@@ -182,6 +187,9 @@ export class Run {
     } else if (running) {
       // The handler of an earlier delivery still runs, and its result settles this one.
       running.delivery = delivery;
+    } else if (isCarriedOver) {
+      // It was lost with the stream, or its failure was. It comes again, with its data.
+      this.settle(delivery, "time", AGAIN);
     } else if (this.isStopping) {
       this.giveBack(delivery);
     } else {
@@ -203,7 +211,9 @@ export class Run {
     const delivery = this.inProgress.get(key)?.delivery;
     if (!delivery) return;
     this.inProgress.delete(key);
-    if (failed) {
+    if (work.signal.aborted) {
+      this.giveBack(delivery);
+    } else if (failed) {
       const { error } = failed;
       if (!(error instanceof Park || error instanceof RetryAfter)) this.report(error, work);
       this.settle(delivery, error instanceof Park ? "parking" : "failure", verdictOf(error));

@@ -67,3 +67,17 @@ test("a stopping worker gets no more events", async (t) => {
   });
   assert.deepEqual([summary, (await group(client, boundary)).delivered], [{ ...NOTHING_DONE, acked: 1 }, 1n]);
 });
+
+test("an ordered event goes back only when its handler has ended", async (t) => {
+  const { client, boundary } = await newBoundary(t);
+  await client.save(boundary, PAID);
+  const worker = client.worker(boundary, "g", { create: { ...create, orderedBy: "n" }, graceMs: 10 });
+  let inFlight;
+  const summary = await worker.run(async ({ signal }) => {
+    worker.stop();
+    await once(signal, "abort");
+    await new Promise((resolve) => setTimeout(resolve, 300));
+    inFlight = (await group(client, boundary)).inFlight;
+  });
+  assert.deepEqual([summary, inFlight], [{ ...NOTHING_DONE, givenBack: 1 }, 1n]);
+});

@@ -1,5 +1,6 @@
 //! Consumer groups on real nodes, over the wire: every event is settled once, whatever happens to consumers and leaders.
 
+mod departures;
 mod restarts;
 mod retention;
 mod setbacks;

@@ -7,6 +7,7 @@
 mod advances;
 mod deferred;
 mod doubted;
+mod losses;
 mod open;
 mod skipped;
 
@@ -17,6 +18,7 @@ use tidemark_state_machine::{
 };
 use tidemark_storage::Position;
 
+pub(super) use self::losses::Loss;
 use self::{
     open::{Open, State},
     skipped::Skipped,
@@ -24,6 +26,9 @@ use self::{
 
 /// Tells consumers of one group apart.
 pub(super) type ConsumerId = u64;
+
+/// Tells running workers apart, across their streams.
+pub(super) type WorkerId = [u8; 16];
 
 /// Stands for a value of the field that orders a group.
 pub(super) type Key = [u8; 16];
@@ -37,6 +42,9 @@ const FULL_PAUSE_MS: u64 = 1_000;
 
 /// The most events, new or retried, that are offered to consumers at once.
 const OFFERED_MAX: usize = 256;
+
+/// The most suspects among them. Each needs a consumer of its own.
+const SUSPECTS_OFFERED_MAX: usize = 4;
 
 /// The open events with one value of the field that orders the group.
 #[derive(Debug, Default)]
@@ -81,6 +89,8 @@ pub(super) struct DeliveryTracker {
     fresh: BTreeSet<Position>,
     /// To be delivered again.
     again: BTreeSet<Position>,
+    /// To be delivered again, each by itself.
+    suspects: BTreeSet<Position>,
     waiting: BTreeSet<(u64, Position)>,
     held: BTreeSet<(u64, Position)>,
     consumers: BTreeMap<ConsumerId, BTreeSet<Position>>,
@@ -113,6 +123,7 @@ impl DeliveryTracker {
             open: BTreeMap::new(),
             fresh: BTreeSet::new(),
             again: BTreeSet::new(),
+            suspects: BTreeSet::new(),
             waiting: BTreeSet::new(),
             held: BTreeSet::new(),
             consumers: BTreeMap::new(),
@@ -239,31 +250,14 @@ impl DeliveryTracker {
         }
     }
 
-    /// Takes events back whose consumers had them for too long; each with the attempt that failed.
-    pub(super) fn expire(&mut self, now_ms: u64) -> Vec<(Position, u32)> {
-        let due = self.held.iter().take_while(|(until_ms, _)| *until_ms <= now_ms);
-        let due: Vec<_> = due.map(|(_, position)| *position).collect();
-        for position in &due {
-            self.change(*position, |open| {
-                if let State::Held { by, .. } = open.state {
-                    open.missed_by = Some(by);
-                }
-            });
-        }
-        due.into_iter().map(|position| (position, self.take_back(position))).collect()
-    }
-
-    /// Takes everything back that `consumer` has; each with the attempt that failed.
-    pub(super) fn leave(&mut self, consumer: ConsumerId) -> Vec<(Position, u32)> {
-        let held = self.consumers.get(&consumer).cloned().unwrap_or_default();
-        held.into_iter().map(|position| (position, self.take_back(position))).collect()
-    }
-
     /// Takes everything back that `consumer` has, and counts no attempt.
     pub(super) fn release_all(&mut self, consumer: ConsumerId) {
-        for position in self.consumers.get(&consumer).cloned().unwrap_or_default() {
-            self.change(position, |open| open.state = State::Ready);
-        }
+        self.events_of(consumer).into_iter().for_each(|position| self.release_one(position));
+    }
+
+    /// Takes the event at `position` back from its consumer, and counts no attempt.
+    pub(super) fn release_one(&mut self, position: Position) {
+        self.change(position, |open| open.state = State::Ready);
     }
 
     /// The consumer whose delivery of the event at `position` last timed out.
@@ -276,11 +270,6 @@ impl DeliveryTracker {
         self.definition.max_attempts > 1 && self.open.get(&position).is_some_and(|open| open.attempts == 0)
     }
 
-    fn take_back(&mut self, position: Position) -> u32 {
-        self.change(position, |open| open.state = State::Settling { by: NOBODY });
-        self.open[&position].attempts + 1
-    }
-
     /// When the next timer is due.
     pub(super) fn next_ms(&self) -> Option<u64> {
         let first = |times: &BTreeSet<(u64, Position)>| times.first().map(|(at_ms, _)| *at_ms);
@@ -290,19 +279,23 @@ impl DeliveryTracker {
     /// The next events that can be delivered now, those first that were delivered before.
     pub(super) fn offered(&self) -> impl Iterator<Item = Position> {
         let fresh = self.fresh.iter().take(if self.has_room() { OFFERED_MAX } else { 0 });
-        self.again.iter().take(OFFERED_MAX).chain(fresh).copied()
+        let suspects = self.suspects.iter().take(SUSPECTS_OFFERED_MAX);
+        suspects.chain(self.again.iter().take(OFFERED_MAX)).chain(fresh).copied()
     }
 
     /// Whether the event at `position` can be delivered now.
     pub(super) fn can_deliver(&self, position: Position) -> bool {
-        self.again.contains(&position) || self.fresh.contains(&position) && self.has_room()
+        let was_delivered = self.again.contains(&position) || self.suspects.contains(&position);
+        was_delivered || self.fresh.contains(&position) && self.has_room()
     }
 
     /// Gives an event that can be delivered to `consumer`; which attempt it is, from 1.
     pub(super) fn deliver(&mut self, position: Position, consumer: ConsumerId, now_ms: u64) -> u32 {
         assert!(self.can_deliver(position), "an event is with one consumer at a time");
         let until_ms = now_ms.saturating_add(self.definition.ack_timeout_ms);
-        self.change(position, |open| open.state = State::Held { by: consumer, until_ms });
+        let had_company = self.add_company(consumer);
+        let state = State::Held { by: consumer, until_ms };
+        self.change(position, |open| *open = Open { state, had_company, ..*open });
         self.open[&position].attempts + 1
     }
 
@@ -352,12 +345,14 @@ impl DeliveryTracker {
     ) -> Ruling {
         let Some(open) = self.open.get(&position).copied() else { return Ruling::Closed };
         let is_present = open.attempts + 1 == attempt;
+        let has_failed = open.has_row && open.attempts == attempt;
+        let is_excused = open.is_suspect && is_present;
         let ruling = match open.state {
             State::Held { by, .. } if by == consumer && is_present => Ruling::Propose,
             State::Settling { by } if by == consumer && is_present => Ruling::Ask,
             // It came too late, and no other consumer has the event yet.
             State::Ready | State::Waiting { .. }
-                if *verdict == Verdict::Ack && open.has_row && open.attempts == attempt =>
+                if *verdict == Verdict::Ack && (has_failed || is_excused) =>
             {
                 Ruling::Propose
             }
@@ -366,7 +361,8 @@ impl DeliveryTracker {
             }
         };
         if ruling == Ruling::Propose {
-            self.change(position, |open| open.state = State::Settling { by: consumer });
+            let state = State::Settling { by: consumer };
+            self.change(position, |open| *open = Open { state, is_suspect: false, ..*open });
         }
         ruling
     }
@@ -469,7 +465,7 @@ impl DeliveryTracker {
                 line.busy += usize::from(open.is_busy());
                 self.offer_first(key);
             }
-            None if open.state == State::Ready && !open.is_doubted => self.offer(position, open.has_failed()),
+            None if open.state == State::Ready && !open.is_doubted => self.offer(position, open),
             None => {}
         }
     }
@@ -525,15 +521,23 @@ impl DeliveryTracker {
             self.withdraw(offered);
         }
         if let Some((position, open)) = first {
-            self.offer(position, open.has_failed());
+            self.offer(position, &open);
         }
     }
 
-    fn offer(&mut self, position: Position, has_failed: bool) {
-        if has_failed { &mut self.again } else { &mut self.fresh }.insert(position);
+    fn offer(&mut self, position: Position, open: &Open) {
+        let offered = if open.is_suspect {
+            &mut self.suspects
+        } else if open.has_failed() {
+            &mut self.again
+        } else {
+            &mut self.fresh
+        };
+        offered.insert(position);
     }
 
     fn withdraw(&mut self, position: Position) {
+        self.suspects.remove(&position);
         self.again.remove(&position);
         self.fresh.remove(&position);
     }

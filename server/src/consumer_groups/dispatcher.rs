@@ -4,6 +4,7 @@
 //! **Invariant**: events are sent only within a second after the beginning of a read barrier. A leader that was replaced
 //! stops by itself then, and nothing is sent under a barrier that began after the event's settlement was confirmed.
 
+mod departures;
 mod fetching;
 mod holding;
 mod late;
@@ -32,6 +33,7 @@ use tokio::{
 };
 
 use self::{
+    departures::Origin,
     fetching::Fetched,
     late::{Checked, Late},
     messages::CREDIT_MAX,
@@ -93,6 +95,7 @@ pub(super) struct Dispatcher {
     ended: Arc<OnceLock<TaskEnd>>,
     tracker: DeliveryTracker,
     consumers: BTreeMap<ConsumerId, Consumer>,
+    origins: BTreeMap<ConsumerId, Origin>,
     last_served: ConsumerId,
     delivers_in: watch::Receiver<Option<u64>>,
     doubt: Option<Doubt>,
@@ -166,6 +169,7 @@ impl Dispatcher {
             ended,
             tracker: DeliveryTracker::new(group.definition.clone(), floor),
             consumers: BTreeMap::new(),
+            origins: BTreeMap::new(),
             last_served: 0,
             delivers_in: shared.delivers_in.subscribe(),
             doubt,
@@ -300,22 +304,12 @@ impl Dispatcher {
     fn pass_time(&mut self) {
         let now_ms = self.clock.now_ms();
         self.tracker.wake(now_ms);
-        for (position, attempt) in self.tracker.expire(now_ms) {
-            if let Some(consumer) =
-                self.tracker.missed_by(position).and_then(|id| self.consumers.get_mut(&id))
-            {
-                consumer.conduct = Conduct::Silent;
-            }
-            self.failed(position, attempt, None, "it was not acknowledged in time");
-        }
+        self.time_out(now_ms);
     }
 
     fn take(&mut self, message: Message) {
         match message {
-            Message::Join(id, mut consumer) => {
-                consumer.credit = consumer.credit.min(CREDIT_MAX);
-                self.consumers.insert(id, consumer);
-            }
+            Message::Join(id, consumer) => self.join(id, consumer),
             Message::Credit(id, more) => {
                 if let Some(consumer) = self.consumers.get_mut(&id) {
                     consumer.credit = consumer.credit.saturating_add(more).min(CREDIT_MAX);
@@ -336,22 +330,7 @@ impl Dispatcher {
                     .entry(id)
                     .and_modify(|consumer| consumer.leaves_at = Some(Instant::now() + SETTLES_WITHIN));
             }
-            // A consumer that has lost its node, or was sent away, still runs its handlers.
-            Message::Leave { id, is_cut_off }
-                if self.order.is_some() && (is_cut_off || !self.consumers.contains_key(&id)) =>
-            {
-                self.consumers.remove(&id);
-                self.tracker.note_absent(id);
-            }
-            Message::Leave { id, .. } => {
-                if self.consumers.remove(&id).is_some_and(|consumer| consumer.conduct == Conduct::Leaving) {
-                    self.tracker.release_all(id);
-                    self.end_released_spans();
-                }
-                for (position, attempt) in self.tracker.leave(id) {
-                    self.failed(position, attempt, Some(0), "its consumer was disconnected");
-                }
-            }
+            Message::Leave(id) => self.leave(id),
             Message::Describe(reply) => {
                 // The caller may have gone away.
                 let _ = reply.send(self.live());

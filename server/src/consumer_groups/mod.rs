@@ -14,7 +14,6 @@ mod handover;
 mod idle_floors;
 mod session;
 mod settler;
-mod stalls;
 mod stats;
 mod turns;
 
@@ -47,7 +46,6 @@ use self::{
     doubts::{Doubt, LeadershipStart},
     idle_floors::IdleFloors,
     settler::Settler,
-    stalls::Stalls,
 };
 use crate::write_path::WritePath;
 
@@ -118,7 +116,6 @@ pub(crate) struct Groups {
     last_consumer: Arc<AtomicU64>,
     /// Has a receiver for each consumer that this node forwards to the leader.
     pub(crate) forwarded: watch::Sender<()>,
-    pub(crate) stalls: Stalls,
 }
 
 impl Groups {
@@ -148,7 +145,6 @@ impl Groups {
             running: Arc::default(),
             last_consumer: Arc::default(),
             forwarded: watch::Sender::new(()),
-            stalls: Stalls::start(background),
         };
         handover::start(groups.clone(), began, background);
         cleaner::start(groups.clone(), background);

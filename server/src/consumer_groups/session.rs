@@ -1,10 +1,7 @@
 //! Serves one consumer: passes its messages to the group's dispatcher, and sends it events and answers.
 
 use std::{
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -24,12 +21,11 @@ use tokio::{
 
 use super::{
     Groups, TaskEnd,
-    deliveries::ConsumerId,
+    deliveries::{ConsumerId, WorkerId},
     delivery_tags::DeliveryTags,
     dispatcher::{BARRIER_TIMEOUT, ClaimedDeliveries, Conduct, Consumer, ConsumerVerdict, Message},
     doubts::is_of_term,
     fetch::living,
-    stalls::Stalls,
     stats::GroupStats,
 };
 
@@ -60,8 +56,8 @@ pub(crate) struct Opening {
     pub(crate) difference: String,
     pub(crate) node_id: u64,
     pub(crate) credit: u32,
-    /// Whether an end of the stream now would be the cluster's doing, and not the consumer's.
-    pub(crate) is_cut_off: Arc<AtomicBool>,
+    /// As in [`v1::ConsumeOpen`].
+    pub(crate) worker_id: bytes::Bytes,
 }
 
 /// Lets its group know when the consumer is gone.
@@ -70,19 +66,15 @@ struct Membership {
     inbox: mpsc::Sender<Message>,
     executor: Arc<dyn Executor>,
     stats: Arc<GroupStats>,
-    stalls: Stalls,
-    is_cut_off: Arc<AtomicBool>,
 }
 
 impl Drop for Membership {
     fn drop(&mut self) {
         self.stats.left();
         let (inbox, id) = (self.inbox.clone(), self.id);
-        let is_cut_off =
-            (self.is_cut_off.load(Relaxed) || self.stalls.is_recent()) && !seeded!(CutOffCountsAsLeft);
         self.executor.spawn(Box::pin(async move {
             // The group may be served no more, and has forgotten all its consumers then.
-            let _ = inbox.send(Message::Leave { id, is_cut_off }).await;
+            let _ = inbox.send(Message::Leave(id)).await;
         }));
     }
 }
@@ -116,6 +108,7 @@ impl Groups {
         let (sender, deliveries) = mpsc::channel(BATCHES_QUEUED);
         let consumer = Consumer {
             name: opening.consumer_name,
+            worker_id: worker_id(&opening.worker_id),
             difference: opening.difference,
             node_id: opening.node_id,
             credit: opening.credit,
@@ -132,14 +125,7 @@ impl Groups {
         let (executor, stats) = (Arc::clone(&environment.executor), Arc::clone(&self.shared.stats));
         stats.joined();
         Ok(Session {
-            membership: Some(Membership {
-                id,
-                inbox: inbox.clone(),
-                executor,
-                stats,
-                stalls: self.stalls.clone(),
-                is_cut_off: opening.is_cut_off,
-            }),
+            membership: Some(Membership { id, inbox: inbox.clone(), executor, stats }),
             inbox,
             id,
             tags,
@@ -185,7 +171,7 @@ impl Session {
             let is_on = self.ending.is_none() && self.membership.is_some();
             let item = tokio::select! {
                 biased;
-                Some(answer) = self.answers.next() => Item::Settled(answer),
+                // Before the answers, so that no delivery follows the answer to a release.
                 deliveries = self.deliveries.recv(), if is_on => match deliveries {
                     Some(deliveries) => Item::Deliveries(v1::Deliveries { deliveries }),
                     None => {
@@ -194,6 +180,7 @@ impl Session {
                         continue;
                     }
                 },
+                Some(answer) = self.answers.next() => Item::Settled(answer),
                 request = self.requests.next(), if is_on && self.answers.len() < REQUESTS_IN_FLIGHT => {
                     match request {
                         Some(Ok(request)) => self.take(request).await?,
@@ -269,6 +256,11 @@ impl Session {
         self.answers.push(answered.boxed());
         Ok(())
     }
+}
+
+/// Nothing if the consumer has given none.
+fn worker_id(given: &[u8]) -> Option<WorkerId> {
+    blake3::hash(given).as_bytes().first_chunk().copied().filter(|_| !given.is_empty())
 }
 
 /// As much of a reason as is kept. The log repeats it for each delivery, in an entry that other groups share.

@@ -3,6 +3,8 @@
 //! Consumers take turns. But a consumer that hangs keeps its credit, and would use up the attempts of events that
 //! another one could handle. So while another consumer works, an event does not return to the consumer at which it has
 //! just timed out, and a consumer that hangs gets only one new event at a time, with which it can show that it is back.
+//!
+//! An event that may have crashed a consumer goes to one that has no other, and gets no other meanwhile.
 
 use std::{collections::BTreeMap, ops::Bound};
 
@@ -24,9 +26,14 @@ pub(super) struct Turns<'a> {
 impl Turns<'_> {
     /// The consumer that gets the event at `position`; none if the event has to wait.
     pub(super) fn taker(&self, position: Position) -> Option<ConsumerId> {
+        let examiner = self.examiner();
+        if self.tracker.is_suspect(position) {
+            return examiner.filter(|id| self.tracker.held_by(*id) == 0 && self.consumers[id].can_take());
+        }
+        let is_free = |id: ConsumerId| Some(id) != examiner && !self.tracker.tries_suspect(id);
         let later = self.consumers.range((Bound::Excluded(self.last_served), Bound::Unbounded));
         let in_turn = later.chain(self.consumers.range(..=self.last_served));
-        let takers = in_turn.filter(|(_, consumer)| consumer.can_take());
+        let takers = in_turn.filter(|(id, consumer)| consumer.can_take() && is_free(**id));
         let missed_by = self.tracker.missed_by(position);
         let is_other = |(id, _): &(&ConsumerId, &Consumer)| Some(**id) != missed_by;
         let trusted = takers.clone().filter(is_other).find(|(id, consumer)| {
@@ -42,9 +49,24 @@ impl Turns<'_> {
                 takers.min_by_key(|taker| (self.hangs(taker.1), !is_other(taker))).map(|(id, _)| *id)
             }
             // One that was too slow is better than one that hangs.
-            (Some((id, only)), None) if only.can_take() => Some(*id),
+            (Some((id, only)), None) if only.can_take() && is_free(*id) => Some(*id),
             (Some(_), _) => None,
         }
+    }
+
+    /// The consumer that gets the next suspect, if there is one. It gets nothing else, so that it comes to hold nothing.
+    fn examiner(&self) -> Option<ConsumerId> {
+        if !self.tracker.offers_suspect() {
+            return None;
+        }
+        let able = self.consumers.iter().filter(|(id, consumer)| {
+            consumer.leaves_at.is_none() && (consumer.can_take() || self.works(**id, consumer))
+        });
+        // Of equals the newest, which may have replaced the one that crashed.
+        let best = able.rev().min_by_key(|(id, consumer)| {
+            (consumer.conduct == Conduct::Silent, self.tracker.held_by(**id), !consumer.can_take())
+        });
+        best.map(|(id, _)| *id)
     }
 
     fn hangs(&self, consumer: &Consumer) -> bool {
@@ -70,7 +92,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::consumer_groups::delivery_tags::DeliveryTags;
+    use crate::consumer_groups::{deliveries::Loss, delivery_tags::DeliveryTags};
 
     const NOW_MS: u64 = 60_000;
 
@@ -80,13 +102,14 @@ mod tests {
         let mut tracker = DeliveryTracker::new(GroupDefinition::new("billing"), Position::START);
         tracker.found(event, None);
         tracker.deliver(event, 1, 0);
-        tracker.expire(NOW_MS);
+        tracker.lose(event, Loss::Timeout);
         let failed = Verdict::Nack { attempt: 1, retry_at_ms: 0, reason: String::new() };
         tracker.settled(event, &failed, SettleOutcome::Done, NOW_MS);
         let (deliveries, _received) = mpsc::channel(1);
         let consumers = consumers.map(|(conduct, credit, active_until_ms)| Consumer {
             difference: String::new(),
             name: String::new(),
+            worker_id: Default::default(),
             node_id: 1,
             credit,
             tags: Arc::new(DeliveryTags::new([[0; 16]; 2])),

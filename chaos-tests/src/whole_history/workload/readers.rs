@@ -256,7 +256,7 @@ impl<S: Site> Shop<'_, S> {
             self.search("Consume", &self.admin, &response.encode_to_vec());
             match response.item {
                 Some(Item::Deliveries(batch)) => {
-                    for v1::Delivery { event, delivery_tag, attempt } in batch.deliveries {
+                    for v1::Delivery { event, delivery_tag, attempt, .. } in batch.deliveries {
                         let (event, request_id) = (event.unwrap_or_default(), self.next_number().into());
                         let (handling, verdict) = self.verdict(&event, failing);
                         unconfirmed.insert(request_id, (id_of(&event), handling));

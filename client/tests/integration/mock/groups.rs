@@ -76,6 +76,7 @@ impl Served {
     /// Delivers the events with these numbers, all in one message.
     pub fn deliver(&self, attempt: u32, numbers: impl IntoIterator<Item = i64>) {
         let deliveries = numbers.into_iter().map(|number| Delivery {
+            is_carried_over: false,
             event: Some(event(number)),
             delivery_tag: tag(number).into(),
             attempt,

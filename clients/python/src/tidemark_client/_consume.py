@@ -15,6 +15,7 @@ from tidemark_client._work import Park, RetryAfter
 # Requests without an id and without deliveries.
 ACK = v1.SettleRequest(ack=v1.Ack())
 EXTEND = v1.SettleRequest(extend=v1.Extend())
+AGAIN = v1.SettleRequest(nack=v1.Nack(keeps_attempt=True))
 RELEASE = v1.SettleRequest(release=v1.Release())
 
 # To a proxy all requests of a stream are one body, which nginx cuts at 1 MiB. The rest is for handlers that still run.

@@ -13,7 +13,7 @@ from tidemark_client._events import Duration, milliseconds
 from tidemark_client._request_context import RequestContext, current
 from tidemark_client._tasks import logger
 from tidemark_client._work import Summary, Work
-from tidemark_client._worker_run import Run
+from tidemark_client._worker_run import Run, RunsOn
 
 _CONCURRENCY_MAX = 10_000
 
@@ -80,7 +80,8 @@ class AsyncWorker:
     def stop(self) -> None:
         """Takes no more events. Handlers have `grace` to finish; then they are cancelled and their events given back.
 
-        A handler in a thread cannot be cancelled: it runs on, and its result is ignored.
+        A handler in a thread cannot be cancelled: it runs on, and its result is ignored. In an ordered group, its event
+        is given back only if it ends within 5 s, and otherwise times out.
         """
         self._is_stopped = True
         if self._run is not None and not self._cluster.is_inherited():
@@ -107,7 +108,11 @@ async def _in_thread(threads: ThreadPoolExecutor, handler: Callable[[Work], obje
             # A future of asyncio cannot carry it, and would never end.
             raise RuntimeError("the handler raised StopIteration") from error
 
-    result = await asyncio.get_running_loop().run_in_executor(threads, contextvars.copy_context().run, handle)
+    running = asyncio.get_running_loop().run_in_executor(threads, contextvars.copy_context().run, handle)
+    try:
+        result = await asyncio.shield(running)
+    except asyncio.CancelledError:
+        raise RunsOn(running) from None
     # A lambda may return a coroutine, which has done nothing yet.
     if inspect.isawaitable(result):
         await result

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
@@ -10,7 +11,7 @@ from typing import Literal, TypeAlias
 
 from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster, has_worked
-from tidemark_client._consume import ACK, EXTEND, Session, verdict_of
+from tidemark_client._consume import ACK, AGAIN, EXTEND, Session, verdict_of
 from tidemark_client._errors import ClosedError, UnavailableError
 from tidemark_client._events import event_of
 from tidemark_client._failure import Failure, Outcome
@@ -31,6 +32,13 @@ _CONFIRM_TIMEOUT = 5.0
 # With more unanswered verdicts the worker takes no new events, so that it does not swamp a slow cluster.
 _SETTLING_MAX = 4096
 _REMEMBERED_MAX = 1024
+
+
+class RunsOn(asyncio.CancelledError):
+    """A handler was cancelled, but cannot be stopped."""
+
+    def __init__(self, ended: asyncio.Future[object]) -> None:
+        self.ended = ended
 
 
 @dataclass(slots=True)
@@ -58,7 +66,9 @@ class Run:
         self._attempts: Attempts | None = None
         self._started_at: float | None = None
         self._draining: set[asyncio.Task[None]] = set()
+        self._worker_id = os.urandom(16)
         self._is_stopping = False
+        self._is_abandoning = False
         # The latest delivery of each event whose handler runs.
         self._in_progress: dict[_Key, _Delivery] = {}
         self._handlers: set[asyncio.Task[None]] = set()
@@ -86,13 +96,17 @@ class Run:
     async def finish(self, grace: float) -> None:
         self.stop()
         await self._until(lambda: not self._in_progress, grace)
-        for delivery in self._abandon():
-            self._give_back(delivery)
-        await self._until(lambda: not self._settling, _CONFIRM_TIMEOUT)
+        self._cancel_handlers()
+        for delivery in list(self._in_progress.values()):
+            # In an ordered group, the next event of the value must wait until the handler has ended.
+            if not delivery.session.group.definition.ordered_by:
+                self._give_back(self._in_progress.pop(delivery.key))
+        await self._until(lambda: not (self._settling or self._in_progress), _CONFIRM_TIMEOUT)
 
     async def end(self) -> None:
-        """The end of the stream returns whatever is not settled."""
-        self._abandon()
+        """The end of the stream returns whatever is not settled: in an ordered group, when it times out."""
+        self._cancel_handlers()
+        self._in_progress = {}
         for receiving in [self._consuming, *self._draining]:
             receiving.cancel()
         await asyncio.wait([self._consuming, *self._draining, *self._handlers], timeout=_CONFIRM_TIMEOUT)
@@ -104,12 +118,11 @@ class Run:
                     self._changed.clear()
                     await self._changed.wait()
 
-    def _abandon(self) -> list[_Delivery]:
-        deliveries, self._in_progress = list(self._in_progress.values()), {}
-        if deliveries:
+    def _cancel_handlers(self) -> None:
+        self._is_abandoning = True
+        if self._in_progress:
             for handler in self._handlers:
                 handler.cancel()
-        return deliveries
 
     async def _consume(self) -> None:
         while True:
@@ -136,6 +149,7 @@ class Run:
             at_end.callback(stream.close)
             opening = v1.ConsumeRequest(open=self._opening)
             opening.open.credit = self._wanted()
+            opening.open.worker_id = self._worker_id
             if self._session is not None:
                 # If the group is gone, somebody has deleted it, and it must stay so.
                 opening.open.ClearField("create")
@@ -186,7 +200,8 @@ class Run:
             session.add_credit(self._wanted() - session.credit)
 
     def _take(self, session: Session, message: v1.Delivery) -> None:
-        session.credit -= 1
+        if not message.is_carried_over:
+            session.credit -= 1
         key = (session.group.incarnation, session.group.epoch, position_of(message.event.position))
         tag = v1.DeliveryTag(delivery_tag=message.delivery_tag, attempt=message.attempt)
         delivery = _Delivery(key, session, tag, monotonic())
@@ -195,6 +210,9 @@ class Run:
         elif key in self._in_progress:
             # The handler of an earlier delivery still runs, and its result settles this one.
             self._in_progress[key] = delivery
+        elif message.is_carried_over:
+            # It was lost with the stream, or its failure was. It comes again, with its data.
+            self._settle(delivery, "time", AGAIN)
         elif self._is_stopping:
             self._give_back(delivery)
         else:
@@ -213,10 +231,14 @@ class Run:
         # A handler may also be cancelled by something that it waits for.
         except (Exception, asyncio.CancelledError) as raised:
             error = raised
+        if isinstance(error, RunsOn) and key in self._in_progress:
+            await asyncio.wait([error.ended])
         delivery = self._in_progress.pop(key, None)
         if delivery is None:
             return
-        if error is None:
+        if self._is_abandoning:
+            self._give_back(delivery)
+        elif error is None:
             self._done[key] = None
             if len(self._done) > _REMEMBERED_MAX:
                 del self._done[next(iter(self._done))]

@@ -65,16 +65,3 @@ async fn beside_earlier_releases_new_values_wait_too() {
     of_any(&cluster, &[0], &open(1)).await.delivery().await.expect("delivered");
     assert!(since.elapsed() >= Duration::from_millis(1_500));
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_consumer_that_disconnects_from_a_follower_frees_its_value_at_once() {
-    let (cluster, client) = ordered(3, FEATURE_LEVEL_FAILOVER, 20_000).await;
-    save(&client, [0]).await;
-    let (follower, since) = ((cluster.leader().await + 1) % 3, std::time::Instant::now());
-    for attempt in 1..=3 {
-        let mut consumer = of_any(&cluster, &[follower], &open(1)).await;
-        assert_eq!(consumer.delivery().await.expect("delivered").attempt, attempt);
-    }
-    // After a stall of the machine, one of them waits for the timeout.
-    assert!(since.elapsed() < Duration::from_secs(39));
-}

@@ -34,7 +34,7 @@ async fn an_event_that_expires_while_it_waits_makes_room() {
 }
 
 /// The next delivery; heartbeats do not lengthen the wait.
-async fn soon(consumer: &mut Consumer) -> v1::Delivery {
+pub(super) async fn soon(consumer: &mut Consumer) -> v1::Delivery {
     tokio::time::timeout(PATIENCE, consumer.delivery()).await.expect("in time").expect("delivered")
 }
 

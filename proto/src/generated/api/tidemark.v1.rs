@@ -4713,6 +4713,10 @@ pub struct ConsumeOpen {
     /// permission. Do not set it when you reconnect, or the consumers of two releases would undo each other's change.
     #[prost(bool, tag = "7")]
     pub change_query: bool,
+    /// Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. In an ordered
+    /// group, the new stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub worker_id: ::prost::bytes::Bytes,
 }
 /// Reports the result of one or more deliveries.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4776,7 +4780,8 @@ pub struct Nack {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Extend {}
 /// Releasing also sets the consumer's credit to 0. Unless the consumer gives new credit, the end of its stream releases
-/// its remaining events, such as deliveries that were in transit.
+/// its remaining events, such as deliveries that were in transit; in an ordered group, only when they time out. No delivery follows the
+/// response to a release. In an ordered group, release an event only when no handler works on it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Release {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4833,6 +4838,10 @@ pub struct Delivery {
     /// The first delivery is attempt 1.
     #[prost(uint32, tag = "3")]
     pub attempt: u32,
+    /// A new tag for an event that an earlier stream with this `worker_id` has not settled. It uses no credit, and `event` has only a position.
+    /// If no handler has the event or has finished it, reject it with `keeps_attempt`.
+    #[prost(bool, tag = "4")]
+    pub is_carried_over: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SettleResponse {

@@ -1,13 +1,6 @@
 //! Consumers: served here if this node leads, by the leader otherwise.
 
-use std::{
-    mem::take,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{mem::take, sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt};
 use tidemark_proto::{ApiError, query_text::query_text, text, v1};
@@ -64,15 +57,7 @@ impl Api {
             match current {
                 Leadership::Ready { term } => {
                     let node_id = self.raft.identity().node_id;
-                    return self
-                        .consume_led(
-                            term,
-                            (wanted, open.change_query),
-                            requests,
-                            (node_id, Arc::default()),
-                            deadline,
-                        )
-                        .await;
+                    return self.consume_led(term, (wanted, open), requests, node_id, deadline).await;
                 }
                 Leadership::Following { leader } => match self.forward_consumer(leader, open.clone()).await {
                     Ok(opened) => return Ok(opened.serve(requests)),
@@ -94,12 +79,13 @@ impl Api {
     pub(super) async fn consume_led(
         &self,
         term: u64,
-        (wanted, mut changes_query): (ValidConsumer, bool),
+        (wanted, open): (ValidConsumer, v1::ConsumeOpen),
         requests: Requests,
-        (node_id, is_cut_off): (u64, Arc<AtomicBool>),
+        node_id: u64,
         deadline: Instant,
     ) -> Result<ConsumeStream, ApiError> {
         let name = wanted.group.clone().unwrap_or_default();
+        let mut changes_query = open.change_query;
         let mut passed = None;
         let (group, floor, incarnation) = loop {
             let asked = name.clone();
@@ -149,7 +135,7 @@ impl Api {
             difference,
             node_id,
             credit: wanted.credit,
-            is_cut_off: Arc::clone(&is_cut_off),
+            worker_id: open.worker_id,
         };
         // Before it gets events: they would wait for that.
         let described =
@@ -166,10 +152,7 @@ impl Api {
             error => error,
         });
         // A leader that is cut off hears itself, and an idle group proposes nothing that could fail.
-        let guarded = self.subscriptions.until_cut_off(explained.boxed());
-        let note =
-            move |error: &ApiError| _ = is_cut_off.fetch_or(matches!(error, ApiError::NoQuorum), Relaxed);
-        Ok(guarded.inspect_err(note).boxed())
+        Ok(self.subscriptions.until_cut_off(explained.boxed()))
     }
 }
 

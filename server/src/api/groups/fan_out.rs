@@ -119,8 +119,7 @@ impl FanOut {
     fn deliveries(&mut self) -> Item {
         let count = usize::try_from(self.credit).unwrap_or(usize::MAX).min(self.events.len());
         self.credit -= count as u64;
-        let delivery =
-            |event| v1::Delivery { event: Some(event), delivery_tag: bytes::Bytes::new(), attempt: 1 };
+        let delivery = |event| v1::Delivery { event: Some(event), attempt: 1, ..Default::default() };
         Item::Deliveries(v1::Deliveries { deliveries: self.events.drain(..count).map(delivery).collect() })
     }
 }

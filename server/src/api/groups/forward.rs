@@ -39,20 +39,9 @@ struct Forwarded {
     /// The consumer has said that nothing more comes from it. Otherwise an end is one of the leader.
     is_done: Arc<AtomicBool>,
     must_leave: BoxFuture<'static, ()>,
-    /// Gets a value if the cluster ends the stream, and is dropped if the consumer does.
-    cut_off: Option<oneshot::Sender<()>>,
+    /// The requests to the leader end when this is dropped.
+    _open_stream: oneshot::Sender<()>,
     _counted: watch::Receiver<()>,
-}
-
-impl Drop for Forwarded {
-    fn drop(&mut self) {
-        if self.cut_off.is_some() {
-            // The stream stays open until the leader has read `has_left`.
-            let rest = std::mem::replace(&mut self.responses, futures::stream::empty().boxed());
-            let drained = async { _ = tokio::time::timeout(OPEN_TIMEOUT, rest.count()).await };
-            self.api.environment.executor.spawn(Box::pin(drained));
-        }
-    }
 }
 
 /// The leader has accepted the stream. Until then the consumer's requests stay here, so that another leader can get them.
@@ -70,13 +59,10 @@ impl Opened {
             match forwarded.next().await {
                 Ok(Some(response)) => Some((Ok(response), Some(forwarded))),
                 Ok(None) => None,
-                Err(error) => {
-                    let _ = forwarded.cut_off.take()?.send(());
-                    Some((
-                        Err(if forwarded.api.reads.is_stopping() { ApiError::Stopping } else { error }),
-                        None,
-                    ))
-                }
+                Err(error) => Some((
+                    Err(if forwarded.api.reads.is_stopping() { ApiError::Stopping } else { error }),
+                    None,
+                )),
             }
         });
         responses.boxed()
@@ -105,6 +91,7 @@ impl Api {
             request: request.encode_to_vec().into(),
             ..Default::default()
         };
+        // A leader of an earlier release then waits for `has_left`, which never comes, and so frees no event when the stream ends.
         let reports_leaving = self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_FAILOVER;
         let first = futures::stream::iter([peer::ConsumeRequest { reports_leaving, ..encode(open) }]);
         let reads = Arc::clone(&self.reads);
@@ -122,15 +109,8 @@ impl Api {
             done.fetch_or(request.is_none(), Relaxed);
             std::future::ready(request.and_then(Result::ok))
         });
-        let (cut_off, ended) = oneshot::channel();
-        let ended = ended.map(|sent| sent.is_ok()).shared();
-        let rest = rest.take_until(ended.clone());
-        let stalls = self.groups.stalls.clone();
-        let last = futures::stream::once(async move {
-            let has_left = reports_leaving && ended.now_or_never() != Some(true) && !stalls.is_recent();
-            has_left.then(|| peer::ConsumeRequest { has_left, ..Default::default() })
-        });
-        let rest = rest.chain(last.flat_map(futures::stream::iter));
+        let (open_stream, ended) = oneshot::channel::<()>();
+        let rest = rest.take_until(ended);
         let mut leadership = self.raft.leadership();
         // A leader that is cut off never answers.
         let responses = tokio::select! {
@@ -145,7 +125,7 @@ impl Api {
             leader,
             leadership,
             responses: responses.fuse().boxed(),
-            cut_off: Some(cut_off),
+            _open_stream: open_stream,
             is_done,
             must_leave: stopping.then(|()| tokio::time::sleep(LEAVES_WITHIN)).boxed(),
             _counted: self.groups.forwarded.subscribe(),
@@ -180,12 +160,9 @@ impl Api {
         let opening = tokio::time::timeout_at(deadline, requests.next()).await;
         let opening = opening.ok().flatten().ok_or(ApiError::DeadlineExceeded)?;
         let node_id = opening.node_id;
-        let is_cut_off = Arc::new(AtomicBool::new(opening.reports_leaving));
-        let stays = Arc::clone(&is_cut_off);
-        let all = futures::stream::iter([opening]).chain(requests).take_while(move |request| {
-            stays.fetch_and(!request.has_left, Relaxed);
-            std::future::ready(!request.has_left)
-        });
+        // Only a follower of an earlier release sends `has_left`.
+        let all = futures::stream::iter([opening]).chain(requests);
+        let all = all.take_while(|request| std::future::ready(!request.has_left));
         let decode = |request: peer::ConsumeRequest| {
             if request.is_stopping {
                 return Err(ApiError::Stopping);
@@ -202,7 +179,7 @@ impl Api {
         let Leadership::Ready { term } = *leadership.borrow() else {
             return Err(ApiError::NotLeader { leader: None });
         };
-        self.consume_led(term, (wanted, open.change_query), requests, (node_id, is_cut_off), deadline).await
+        self.consume_led(term, (wanted, open), requests, node_id, deadline).await
     }
 }
 

@@ -15,6 +15,8 @@ use super::{
 };
 use crate::{config::limits::Limits, convert::position_from_message};
 
+const WORKER_ID_BYTES_MAX: usize = 32;
+
 /// A group that can be created once its boundary is known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidGroup {
@@ -75,6 +77,9 @@ pub fn consumer(open: &v1::ConsumeOpen, limits: &Limits) -> Result<ValidConsumer
     boundary_name(&open.boundary, limits)?;
     Field::Request("group").label(&open.group, limits)?;
     Field::Request("consumer_name").label(&open.consumer_name, limits)?;
+    if open.worker_id.len() > WORKER_ID_BYTES_MAX {
+        return Err(Field::Request("worker_id").invalid(format!("has more than {WORKER_ID_BYTES_MAX} bytes")));
+    }
     let group = (!open.group.is_empty()).then(|| open.group.clone());
     let create = match (&open.create, &group) {
         (Some(asked), Some(name)) => {

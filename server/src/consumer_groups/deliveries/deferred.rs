@@ -15,7 +15,10 @@ impl DeliveryTracker {
     ) -> Ruling {
         let ruling = self.change_held(position, attempt, consumer, State::Waiting { until_ms });
         if ruling == Ruling::Done {
-            self.change(position, |open| open.deferrals = open.deferrals.saturating_add(1));
+            self.change(position, |open| {
+                open.deferrals = open.deferrals.saturating_add(1);
+                open.is_suspect = false;
+            });
         }
         ruling
     }

@@ -1,6 +1,6 @@
 //! What the tracker knows about one event that is not settled.
 
-use super::{ConsumerId, Key};
+use super::{ConsumerId, Key, WorkerId};
 
 /// Where an open event is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +31,12 @@ pub(super) struct Open {
     pub(super) check_at_ms: Option<u64>,
     /// A consumer of an earlier leader may have it.
     pub(super) is_doubted: bool,
+    /// During its latest delivery, its consumer had another event too.
+    pub(super) had_company: bool,
+    /// It may have ended or hung a consumer, and is delivered alone until one gives a verdict on it.
+    pub(super) is_suspect: bool,
+    /// The worker whose stream had it when that ended.
+    pub(super) lost_by: Option<WorkerId>,
 }
 
 impl Open {
@@ -44,6 +50,9 @@ impl Open {
             missed_by: None,
             check_at_ms: None,
             is_doubted: false,
+            had_company: false,
+            is_suspect: false,
+            lost_by: None,
         }
     }
 
@@ -57,6 +66,6 @@ impl Open {
     }
 
     pub(super) fn has_failed(&self) -> bool {
-        self.has_row || self.deferrals > 0
+        self.has_row || self.deferrals > 0 || self.is_suspect
     }
 }

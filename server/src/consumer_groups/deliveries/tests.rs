@@ -7,6 +7,18 @@ impl DeliveryTracker {
     fn deliverable(&self, count_max: usize) -> Vec<Position> {
         self.offered().take(count_max).collect()
     }
+
+    /// The attempts that have failed by a timeout.
+    fn expire(&mut self, now_ms: u64) -> Vec<(Position, u32)> {
+        let overdue = self.overdue(now_ms).into_iter();
+        overdue.filter_map(|(position, _)| Some((position, self.lose(position, Loss::Timeout)?))).collect()
+    }
+
+    /// The attempts that have failed by a crash.
+    fn leave(&mut self, consumer: ConsumerId) -> Vec<(Position, u32)> {
+        let held = self.events_of(consumer).into_iter();
+        held.filter_map(|position| Some((position, self.lose(position, Loss::Crash(None))?))).collect()
+    }
 }
 
 fn at(id: i64) -> Position {
@@ -339,4 +351,45 @@ fn skipped_events_come_in_order_and_no_advance_passes_them() {
         }
     }
     assert_eq!(tracker.advances(), [Advance { after: None, to: at(COUNT) }]);
+}
+
+#[test]
+fn a_last_attempt_fails_only_if_the_event_was_alone() {
+    let crash = |tracker: &mut DeliveryTracker| tracker.leave(1);
+    let hang = |tracker: &mut DeliveryTracker| tracker.expire(60_000);
+    for lose in [crash as fn(&mut DeliveryTracker) -> _, hang] {
+        let mut tracker = found(GroupDefinition { max_attempts: 1, ..usual() }, 2);
+        tracker.deliver(at(1), 1, 0);
+        tracker.deliver(at(2), 1, 0);
+        assert_eq!(lose(&mut tracker), []);
+        assert!(tracker.is_suspect(at(1)) && tracker.is_suspect(at(2)));
+
+        assert_eq!(tracker.deliver(at(2), 1, 0), 1);
+        assert!(tracker.tries_suspect(1));
+        assert_eq!(lose(&mut tracker), [(at(2), 1)]);
+    }
+}
+
+#[test]
+fn an_event_passes_to_a_later_stream_as_the_same_attempt_with_new_time() {
+    let mut tracker = found(usual(), 1);
+    tracker.deliver(at(1), 1, 0);
+    assert_eq!(tracker.pass_on(1, 2, 9_000), [(at(1), 1)]);
+    assert_eq!((tracker.held_by(2), tracker.deliverable(9)), (1, vec![]));
+    assert_eq!(tracker.expire(38_999), []);
+    assert_eq!(tracker.expire(39_000), [(at(1), 1)]);
+}
+
+/// Such an event was offered as a new one, which no consumer would take.
+#[test]
+fn a_suspect_whose_failure_found_no_room_is_offered_as_one_until_its_worker_is_back() {
+    let mut tracker = found(usual(), 1);
+    tracker.deliver(at(1), 1, 0);
+    tracker.lose(at(1), Loss::Crash(Some([7; 16])));
+    tracker.settled(at(1), &nack(1, 0), SettleOutcome::Rejected(SettleRejection::Full), 0);
+    tracker.wake(FULL_PAUSE_MS);
+    tracker.acquit([8; 16]);
+    assert!(tracker.offers_suspect());
+    tracker.acquit([7; 16]);
+    assert_eq!((tracker.offers_suspect(), tracker.deliverable(9)), (false, vec![at(1)]));
 }

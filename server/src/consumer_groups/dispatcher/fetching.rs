@@ -258,7 +258,7 @@ impl Dispatcher {
             self.redelivered += u64::from(attempt > 1);
             let delivery_tag = consumer.tags.tag(position);
             self.start_span(position, &event, attempt);
-            let delivery = v1::Delivery { event: Some(event), delivery_tag, attempt };
+            let delivery = v1::Delivery { event: Some(event), delivery_tag, attempt, is_carried_over: false };
             batches.entry(id).or_default().push(delivery);
         }
         for (id, deliveries) in batches {

@@ -9,7 +9,11 @@ use tokio::{
     time::Instant,
 };
 
-use crate::consumer_groups::{deliveries::ConsumerId, delivery_tags::DeliveryTags, handover::Holding};
+use crate::consumer_groups::{
+    deliveries::{ConsumerId, WorkerId},
+    delivery_tags::DeliveryTags,
+    handover::Holding,
+};
 
 /// Credit that a consumer can have.
 pub(super) const CREDIT_MAX: u32 = 1_000_000;
@@ -22,8 +26,8 @@ pub(in crate::consumer_groups) enum Message {
     Credit(ConsumerId, u32),
     /// A consumer's verdict on some deliveries.
     Settle(ConsumerId, ClaimedDeliveries),
-    /// The stream of a consumer has ended: by a failure in the cluster, if it `is_cut_off`.
-    Leave { id: ConsumerId, is_cut_off: bool },
+    /// The stream of a consumer has ended.
+    Leave(ConsumerId),
     /// The node of a consumer stops.
     Recall(ConsumerId),
     /// The leader has stopped delivering, and asks what consumers hold after their settlements.
@@ -37,6 +41,7 @@ pub(in crate::consumer_groups) enum Message {
 /// One consumer.
 pub(in crate::consumer_groups) struct Consumer {
     pub(in crate::consumer_groups) name: String,
+    pub(in crate::consumer_groups) worker_id: Option<WorkerId>,
     pub(in crate::consumer_groups) difference: String,
     pub(in crate::consumer_groups) node_id: u64,
     pub(in crate::consumer_groups) credit: u32,

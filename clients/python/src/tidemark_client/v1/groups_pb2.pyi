@@ -359,7 +359,7 @@ class ConsumeRequest(_message.Message):
     def __init__(self, open: _Optional[_Union[ConsumeOpen, _Mapping]] = ..., credit: _Optional[int] = ..., settle: _Optional[_Union[SettleRequest, _Mapping]] = ...) -> None: ...
 
 class ConsumeOpen(_message.Message):
-    __slots__ = ("boundary", "group", "consumer_name", "credit", "create", "after_position", "change_query")
+    __slots__ = ("boundary", "group", "consumer_name", "credit", "create", "after_position", "change_query", "worker_id")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_NAME_FIELD_NUMBER: _ClassVar[int]
@@ -367,6 +367,7 @@ class ConsumeOpen(_message.Message):
     CREATE_FIELD_NUMBER: _ClassVar[int]
     AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
     CHANGE_QUERY_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     group: str
     consumer_name: str
@@ -374,7 +375,8 @@ class ConsumeOpen(_message.Message):
     create: GroupDefinition
     after_position: _types_pb2.Position
     change_query: bool
-    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., consumer_name: _Optional[str] = ..., credit: _Optional[int] = ..., create: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., change_query: bool = ...) -> None: ...
+    worker_id: bytes
+    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., consumer_name: _Optional[str] = ..., credit: _Optional[int] = ..., create: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., change_query: bool = ..., worker_id: _Optional[bytes] = ...) -> None: ...
 
 class SettleRequest(_message.Message):
     __slots__ = ("request_id", "deliveries", "ack", "nack", "extend", "park", "release")
@@ -461,14 +463,16 @@ class Deliveries(_message.Message):
     def __init__(self, deliveries: _Optional[_Iterable[_Union[Delivery, _Mapping]]] = ...) -> None: ...
 
 class Delivery(_message.Message):
-    __slots__ = ("event", "delivery_tag", "attempt")
+    __slots__ = ("event", "delivery_tag", "attempt", "is_carried_over")
     EVENT_FIELD_NUMBER: _ClassVar[int]
     DELIVERY_TAG_FIELD_NUMBER: _ClassVar[int]
     ATTEMPT_FIELD_NUMBER: _ClassVar[int]
+    IS_CARRIED_OVER_FIELD_NUMBER: _ClassVar[int]
     event: _event_store_pb2.Event
     delivery_tag: bytes
     attempt: int
-    def __init__(self, event: _Optional[_Union[_event_store_pb2.Event, _Mapping]] = ..., delivery_tag: _Optional[bytes] = ..., attempt: _Optional[int] = ...) -> None: ...
+    is_carried_over: bool
+    def __init__(self, event: _Optional[_Union[_event_store_pb2.Event, _Mapping]] = ..., delivery_tag: _Optional[bytes] = ..., attempt: _Optional[int] = ..., is_carried_over: bool = ...) -> None: ...
 
 class SettleResponse(_message.Message):
     __slots__ = ("request_id", "results")

@@ -32,6 +32,8 @@ final class Session {
   // A verdict is a request without deliveries.
   static final SettleRequest ACK =
       SettleRequest.newBuilder().setAck(Ack.getDefaultInstance()).build();
+  static final SettleRequest AGAIN =
+      SettleRequest.newBuilder().setNack(Nack.newBuilder().setKeepsAttempt(true)).build();
   static final SettleRequest EXTEND =
       SettleRequest.newBuilder().setExtend(Extend.getDefaultInstance()).build();
 

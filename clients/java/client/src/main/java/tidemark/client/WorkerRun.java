@@ -5,6 +5,7 @@ import static tidemark.client.Futures.onDone;
 import static tidemark.client.Log.LOG;
 import static tidemark.client.Time.now;
 
+import com.google.protobuf.ByteString;
 import java.lang.System.Logger.Level;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -12,6 +13,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -85,7 +87,8 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
     this.options = options;
     this.handler = requireNonNull(handler);
     loop = calls.loop();
-    opening = options.opening.build();
+    ByteString workerId = ByteString.copyFromUtf8(UUID.randomUUID().toString().replace("-", ""));
+    opening = options.opening.clone().setWorkerId(workerId).build();
     handlers = Executors.newCachedThreadPool(options.threads);
   }
 
@@ -118,10 +121,14 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
         options.graceMs,
         () -> {
           handlers.shutdownNow();
-          List<Delivery> abandoned = List.copyOf(inProgress.values());
-          inProgress.clear();
-          abandoned.forEach(this::giveBack);
-          until(() -> settling == 0, CONFIRM_TIMEOUT_MS, this::end);
+          for (Delivery delivery : List.copyOf(inProgress.values())) {
+            // In an ordered group, the next event of the value must wait until the handler has
+            // ended.
+            if (delivery.session.group.getDefinition().getOrderedBy().isEmpty()) {
+              giveBack(inProgress.remove(delivery.id));
+            }
+          }
+          until(() -> settling == 0 && inProgress.isEmpty(), CONFIRM_TIMEOUT_MS, this::end);
         });
   }
 
@@ -211,7 +218,8 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
   }
 
   private void end() {
-    // The end of the stream returns whatever is not settled.
+    // The end of the stream returns whatever is not settled: in an ordered group, when it times
+    // out.
     close();
     Futures.complete(
         result, new Worker.Summary(acked, failed, parked, givenBack, unconfirmed), cause);
@@ -234,7 +242,9 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
   }
 
   private void take(tidemark.v1.Delivery message) {
-    session.credit--;
+    if (!message.getIsCarriedOver()) {
+      session.credit--;
+    }
     var event =
         new Event(message.getEvent(), new Work.Source(opening.getBoundary(), opening.getGroup()));
     var id =
@@ -250,6 +260,9 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
     } else if (inProgress.containsKey(id)) {
       // The handler of an earlier delivery still runs, and its result settles this one.
       inProgress.put(id, delivery);
+    } else if (message.getIsCarriedOver()) {
+      // It was lost with the stream, or its failure was. It comes again, with its data.
+      settle(delivery, Session.AGAIN, rejected -> {});
     } else if (isStopping) {
       giveBack(delivery);
     } else {
@@ -290,6 +303,10 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
   private void finished(EventId id, SettleRequest verdict) {
     Delivery delivery = inProgress.remove(id);
     if (delivery == null) {
+      return;
+    }
+    if (handlers.isShutdown()) {
+      giveBack(delivery);
       return;
     }
     if (verdict.hasAck() && done.add(id) && done.size() > REMEMBERED_MAX) {

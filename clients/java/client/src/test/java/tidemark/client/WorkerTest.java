@@ -11,6 +11,7 @@ import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import org.junit.jupiter.api.Test;
@@ -140,6 +141,30 @@ class WorkerTest extends Support {
     }
     assertEquals(List.of(0L, 1L, 0L, 0L, 1L), warned);
     assertInvalid("give create()", () -> client.worker(boundary, "g", WorkerOptions::changeQuery));
+  }
+
+  @Test
+  void anOrderedEventGoesBackOnlyWhenItsHandlerHasEnded() {
+    client.save(boundary, PAID);
+    Worker worker =
+        client.worker(
+            boundary,
+            "g",
+            options ->
+                options
+                    .grace(Duration.ofMillis(10))
+                    .create(group -> group.after(Position.START).orderedBy("n")));
+    var hasEnded = new AtomicBoolean();
+    Worker.Summary summary =
+        worker.run(
+            work -> {
+              worker.stop();
+              assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
+              Thread.sleep(300);
+              hasEnded.set(true);
+            });
+    assertTrue(hasEnded.get());
+    assertEquals(new Worker.Summary(0, 0, 0, 1, 0), summary);
   }
 
   private Worker worker(Consumer<WorkerOptions> more) {

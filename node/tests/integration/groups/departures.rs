@@ -1,0 +1,152 @@
+//! What becomes of the events of a consumer whose stream ends.
+
+use tidemark_client::Summary;
+
+use super::{setbacks::soon, *};
+
+const HOUR_MS: u64 = 3_600_000;
+
+fn by_customer(ack_timeout_ms: u64) -> v1::GroupDefinition {
+    v1::GroupDefinition { ordered_by: "customer".to_owned(), ack_timeout_ms, ..billing() }
+}
+
+async fn worker(groups: &mut GroupsClient<Channel>, credit: u32) -> Consumer {
+    let open = v1::ConsumeOpen { worker_id: "the same worker".into(), ..open(credit) };
+    Consumer::open(groups, open).await.expect("it is served")
+}
+
+async fn until_consumers(groups: &GroupsClient<Channel>, count: usize) {
+    wait_until("the stream has ended", async || billing_now(groups).await.consumers.len() == count).await;
+}
+
+/// A reset connection gave the value to another worker while the first one's handler ran.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_value_stays_held_after_its_stream_and_its_worker_settles_it_over_the_next() {
+    let (cluster, client) = three_nodes().await;
+    let leader = cluster.leader().await;
+    let mut direct = groups(&cluster, leader).await;
+    let mut forwarded = groups(&cluster, (leader + 1) % 3).await;
+    create_group(&mut direct, by_customer(HOUR_MS)).await;
+    save(&client, [0, 3]).await;
+    let mut first = worker(&mut forwarded, 1).await;
+    assert_eq!(number(&first.delivery().await.unwrap()), 0);
+    // Not even its wish to stop frees the value.
+    let nothing = [v1::Delivery::default()];
+    first.settle(&nothing, settle_request::Verdict::Release(v1::Release {})).await.unwrap();
+    drop(first);
+    until_consumers(&direct, 0).await;
+
+    let mut other = Consumer::of_billing(&mut direct, 9).await;
+    save(&client, [1]).await;
+    assert_eq!(number(&other.delivery().await.unwrap()), 1, "only another value is delivered");
+
+    let mut second = worker(&mut direct, 0).await;
+    let returned = second.delivery().await.unwrap();
+    assert_eq!((returned.is_carried_over, returned.attempt), (true, 1));
+    assert_eq!(second.ack(&returned).await, Ok(SettleResult::Done));
+    assert_eq!(number(&other.delivery().await.unwrap()), 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_worker_that_connects_again_replaces_a_stream_that_the_node_still_has() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, by_customer(HOUR_MS)).await;
+    save(&client, [0, 1]).await;
+    let mut silent = worker(&mut groups, 1).await;
+    assert_eq!(number(&silent.delivery().await.unwrap()), 0);
+    let mut again = worker(&mut groups, 1).await;
+    assert!(again.delivery().await.unwrap().is_carried_over);
+    assert!(silent.delivery().await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_value_whose_consumer_stays_away_times_out() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, by_customer(1_000)).await;
+    save(&client, [0]).await;
+    let began = std::time::Instant::now();
+    Consumer::of_billing(&mut groups, 1).await.delivery().await.unwrap();
+    let again = Consumer::of_billing(&mut groups, 1).await.delivery().await.unwrap();
+    assert_eq!((number(&again), again.attempt), (0, 2));
+    assert!(began.elapsed() >= Duration::from_millis(900));
+}
+
+/// All events of the worker were delivered together after each crash, and were parked together.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_event_that_crashes_its_consumer_is_parked() {
+    for max_attempts in [1, 3] {
+        let (_cluster, client, mut groups) = one_node().await;
+        create_group(&mut groups, v1::GroupDefinition { max_attempts, ack_timeout_ms: HOUR_MS, ..billing() })
+            .await;
+        save(&client, 0..8).await;
+        let mut crashing = Consumer::of_billing(&mut groups, 8).await;
+        for _ in 0..8 {
+            crashing.delivery().await.unwrap();
+        }
+        drop(crashing);
+
+        let mut handled = Vec::new();
+        let mut consumer = Consumer::of_billing(&mut groups, 8).await;
+        while handled.len() < 7 {
+            let delivery = consumer.delivery().await.unwrap();
+            assert!(consumer.deliveries.is_empty(), "it comes alone");
+            if number(&delivery) == 2 {
+                drop(consumer);
+                consumer = Consumer::of_billing(&mut groups, 8).await;
+            } else {
+                assert_eq!(consumer.ack(&delivery).await, Ok(SettleResult::Done));
+                handled.push(number(&delivery));
+            }
+        }
+        drop(consumer);
+        wait_until("the last attempt has failed", async || {
+            let mut consumer = Consumer::of_billing(&mut groups.clone(), 8).await;
+            let _ = tokio::time::timeout(Duration::from_millis(100), consumer.delivery()).await;
+            billing_now(&groups).await.parked > 0
+        })
+        .await;
+        assert_eq!(billing_now(&groups).await.parked, 1);
+    }
+}
+
+/// A reset connection made suspects of all events, so that a long handler held up all others.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_events_of_a_worker_that_comes_back_are_no_suspects() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, v1::GroupDefinition { ack_timeout_ms: HOUR_MS, ..billing() }).await;
+    save(&client, 0..2).await;
+    for attempt in [1, 2] {
+        let mut stream = worker(&mut groups, 2).await;
+        for _ in 0..2 {
+            assert_eq!(soon(&mut stream).await.attempt, attempt);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn a_worker_gives_an_ordered_event_back_only_when_its_handler_has_ended() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, by_customer(HOUR_MS)).await;
+    save(&client, [0]).await;
+    let (begun, mut has_begun) = mpsc::unbounded_channel();
+    let has_ended = Arc::new(Mutex::new(false));
+    let ended = Arc::clone(&has_ended);
+    let stopping = client.worker("orders", "billing").grace(Duration::ZERO);
+    let running =
+        tokio::spawn(stopping.stop_when(async move { _ = has_begun.recv().await }).run(move |_| {
+            let (begun, ended) = (begun.clone(), Arc::clone(&ended));
+            async move {
+                tokio::task::block_in_place(|| {
+                    begun.send(()).unwrap();
+                    std::thread::sleep(Duration::from_millis(500));
+                });
+                *ended.lock() = true;
+                Ok(())
+            }
+        }));
+    wait_until("it is delivered", async || billing_now(&groups).await.delivered > 0).await;
+    let again = Consumer::of_billing(&mut groups, 1).await.delivery().await.unwrap();
+    assert!(*has_ended.lock());
+    assert_eq!(again.attempt, 1);
+    assert_eq!(running.await.unwrap().unwrap(), Summary { given_back: 1, ..Summary::default() });
+}

@@ -1,0 +1,120 @@
+//! Deliveries that end without a verdict. A crash or a hang hits all events of a consumer, so it parks none that had company (ADR 066).
+
+use tidemark_state_machine::seeded;
+use tidemark_storage::Position;
+
+use super::{ConsumerId, DeliveryTracker, NOBODY, State, WorkerId};
+
+/// Why a delivery has ended without a verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::consumer_groups) enum Loss {
+    /// Its consumer is gone, unless this worker comes back.
+    Crash(Option<WorkerId>),
+    /// Its consumer is connected, and has said nothing in time.
+    Timeout,
+}
+
+impl DeliveryTracker {
+    /// The events that `consumer` has.
+    pub(in crate::consumer_groups) fn events_of(&self, consumer: ConsumerId) -> Vec<Position> {
+        self.consumers.get(&consumer).into_iter().flatten().copied().collect()
+    }
+
+    /// The events whose consumers have had them for too long.
+    pub(in crate::consumer_groups) fn overdue(&self, now_ms: u64) -> Vec<(Position, ConsumerId)> {
+        let due = self.held.iter().take_while(|(until_ms, _)| *until_ms <= now_ms);
+        due.filter_map(|(_, position)| Some((*position, self.holder(*position)?))).collect()
+    }
+
+    fn holder(&self, position: Position) -> Option<ConsumerId> {
+        match self.open.get(&position)?.state {
+            State::Held { by, .. } => Some(by),
+            State::Ready | State::Waiting { .. } | State::Settling { .. } => None,
+        }
+    }
+
+    /// Takes an event back from its consumer, and returns the attempt that has failed. Nothing if that was its last one and another event
+    /// may be to blame: it is then repeated alone.
+    pub(in crate::consumer_groups) fn lose(&mut self, position: Position, loss: Loss) -> Option<u32> {
+        let holder = self.holder(position);
+        let open = self.open.get(&position)?;
+        let attempt = open.attempts + 1;
+        let blames_all = seeded!(CrashBlamesAll);
+        let is_excused = open.had_company && attempt >= self.definition.max_attempts && !blames_all;
+        self.change(position, |open| {
+            open.is_suspect |= (is_excused || loss != Loss::Timeout) && !blames_all;
+            match loss {
+                Loss::Crash(worker_id) => open.lost_by = worker_id,
+                Loss::Timeout => open.missed_by = holder,
+            }
+            if is_excused {
+                open.deferrals = open.deferrals.saturating_add(1);
+                open.state = State::Ready;
+            } else {
+                open.state = State::Settling { by: NOBODY };
+            }
+        });
+        (!is_excused).then_some(attempt)
+    }
+
+    /// A worker has come back, so the events that it had lost have not crashed it.
+    pub(in crate::consumer_groups) fn acquit(&mut self, worker_id: WorkerId) {
+        let lost = self.open.iter().filter(|(_, open)| open.lost_by == Some(worker_id));
+        for position in Vec::from_iter(lost.map(|(position, _)| *position)) {
+            self.change(position, |open| {
+                open.is_suspect = false;
+                open.lost_by = None;
+            });
+        }
+    }
+
+    /// Lets the later stream `to` of a worker hold the events of its earlier one, with new time. Returns them with their attempts.
+    pub(in crate::consumer_groups) fn pass_on(
+        &mut self,
+        from: ConsumerId,
+        to: ConsumerId,
+        now_ms: u64,
+    ) -> Vec<(Position, u32)> {
+        let until_ms = now_ms.saturating_add(self.definition.ack_timeout_ms);
+        let mut passed = Vec::new();
+        for position in self.events_of(from) {
+            let has_company = self.add_company(to);
+            self.change(position, |open| {
+                open.state = State::Held { by: to, until_ms };
+                open.had_company |= has_company;
+                passed.push((position, open.attempts + 1));
+            });
+        }
+        passed
+    }
+
+    /// Notes that `consumer` gets another event, and returns whether it has one already.
+    pub(super) fn add_company(&mut self, consumer: ConsumerId) -> bool {
+        let Some(events) = self.consumers.get(&consumer) else { return false };
+        // Of several, each is marked already.
+        if let Some(only) =
+            events.first().filter(|_| events.len() == 1).and_then(|only| self.open.get_mut(only))
+        {
+            only.had_company = true;
+        }
+        true
+    }
+
+    /// Whether the event at `position` is to be delivered alone.
+    pub(in crate::consumer_groups) fn is_suspect(&self, position: Position) -> bool {
+        self.open.get(&position).is_some_and(|open| open.is_suspect)
+    }
+
+    /// Whether such an event can be delivered now.
+    pub(in crate::consumer_groups) fn offers_suspect(&self) -> bool {
+        !self.suspects.is_empty()
+    }
+
+    /// Whether `consumer` has such an event, and so gets no other.
+    pub(in crate::consumer_groups) fn tries_suspect(&self, consumer: ConsumerId) -> bool {
+        self.consumers
+            .get(&consumer)
+            .and_then(|events| events.first())
+            .is_some_and(|first| self.is_suspect(*first))
+    }
+}

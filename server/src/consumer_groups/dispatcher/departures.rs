@@ -1,0 +1,116 @@
+//! Decides what becomes of the events of a consumer whose stream has ended, or whose time is up (ADR 066).
+//!
+//! **Invariant**: in an ordered group, the end of a stream frees no event, because its handler may still be running.
+
+use tidemark_proto::v1;
+use tidemark_state_machine::seeded;
+use tidemark_storage::Position;
+
+use super::{Conduct, Consumer, Dispatcher, messages::CREDIT_MAX};
+use crate::{
+    consumer_groups::deliveries::{ConsumerId, Loss, WorkerId},
+    convert::position_to_message,
+};
+
+const DISCONNECTED: &str = "its consumer was disconnected";
+
+/// What is remembered of a consumer for as long as it is connected or holds events.
+pub(super) struct Origin {
+    worker_id: Option<WorkerId>,
+    /// It was stopping when its stream ended, so it may never have seen some of its events.
+    was_leaving: bool,
+}
+
+impl Dispatcher {
+    pub(super) fn join(&mut self, id: ConsumerId, mut consumer: Consumer) {
+        consumer.credit = consumer.credit.min(CREDIT_MAX);
+        let worker_id = consumer.worker_id;
+        let earlier_streams = self.streams_of(worker_id);
+        self.consumers.insert(id, consumer);
+        self.origins.insert(id, Origin { worker_id, was_leaving: false });
+        if self.order.is_none() {
+            worker_id.into_iter().for_each(|worker_id| self.tracker.acquit(worker_id));
+            return;
+        }
+        // The worker has given up its earlier streams, even if this node has not noticed. Only one that is leaving may still be in use.
+        for earlier in earlier_streams {
+            if self.consumers.get(&earlier).is_none_or(|consumer| consumer.conduct != Conduct::Leaving) {
+                self.consumers.remove(&earlier);
+                self.origins.remove(&earlier);
+                self.pass_on(earlier, id);
+            }
+        }
+    }
+
+    /// The stream of a consumer has ended.
+    pub(super) fn leave(&mut self, id: ConsumerId) {
+        let was_leaving =
+            self.consumers.remove(&id).is_some_and(|consumer| consumer.conduct == Conduct::Leaving);
+        let Some(origin) = self.origins.get_mut(&id) else { return };
+        origin.was_leaving = was_leaving;
+        let worker_id = origin.worker_id;
+        let is_successor = |other: &ConsumerId| *other > id && self.consumers.contains_key(other);
+        let successor = self.streams_of(worker_id).into_iter().rfind(is_successor);
+
+        if self.order.is_some() && !seeded!(CutOffCountsAsLeft) {
+            match successor {
+                Some(successor) => self.pass_on(id, successor),
+                None => self.tracker.note_absent(id),
+            }
+        } else if was_leaving {
+            self.tracker.release_all(id);
+            self.end_released_spans();
+        } else {
+            for position in self.tracker.events_of(id) {
+                self.lose(position, Loss::Crash(worker_id), Some(0), DISCONNECTED);
+            }
+            successor.and(worker_id).into_iter().for_each(|worker_id| self.tracker.acquit(worker_id));
+        }
+        self.origins.retain(|id, _| self.consumers.contains_key(id) || self.tracker.held_by(*id) > 0);
+    }
+
+    /// The oldest first.
+    fn streams_of(&self, worker_id: Option<WorkerId>) -> Vec<ConsumerId> {
+        let own =
+            self.origins.iter().filter(|(_, origin)| worker_id.is_some() && origin.worker_id == worker_id);
+        own.map(|(id, _)| *id).collect()
+    }
+
+    /// Lets the later stream `to` of a worker hold the events of its earlier one, and sends it their tags.
+    fn pass_on(&mut self, from: ConsumerId, to: ConsumerId) {
+        let Some(consumer) = self.consumers.get(&to) else { return };
+        let passed = self.tracker.pass_on(from, to, self.clock.now_ms());
+        let deliveries = Vec::from_iter(passed.into_iter().map(|(position, attempt)| v1::Delivery {
+            event: Some(v1::Event { position: Some(position_to_message(position)), ..Default::default() }),
+            delivery_tag: consumer.tags.tag(position),
+            attempt,
+            is_carried_over: true,
+        }));
+        if !deliveries.is_empty() {
+            // If the worker reads nothing, its events time out.
+            let _ = consumer.deliveries.try_send(deliveries);
+        }
+    }
+
+    /// Takes back what consumers have had for too long.
+    pub(super) fn time_out(&mut self, now_ms: u64) {
+        for (position, holder) in self.tracker.overdue(now_ms) {
+            if let Some(consumer) = self.consumers.get_mut(&holder) {
+                consumer.conduct = Conduct::Silent;
+                self.lose(position, Loss::Timeout, None, "it was not acknowledged in time");
+            } else if self.origins.get(&holder).is_some_and(|origin| origin.was_leaving) {
+                self.tracker.release_one(position);
+                self.end_released_spans();
+            } else {
+                self.lose(position, Loss::Crash(None), Some(0), DISCONNECTED);
+            }
+        }
+    }
+
+    fn lose(&mut self, position: Position, loss: Loss, delay_ms: Option<u64>, reason: &str) {
+        match self.tracker.lose(position, loss) {
+            Some(attempt) => self.failed(position, attempt, delay_ms, reason),
+            None => self.end_released_spans(),
+        }
+    }
+}
