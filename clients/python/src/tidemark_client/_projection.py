@@ -2,6 +2,7 @@
 
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from threading import Semaphore
 from typing import Any, Generic, TypeVar
 
 from tidemark_client._async_client import AsyncClient
@@ -10,9 +11,13 @@ from tidemark_client._position import Position
 from tidemark_client._projection_run import Access, Batch, Runner
 from tidemark_client._selection import Selection
 from tidemark_client._store import AsyncStore, Db, Store
+from tidemark_client._store_calls import async_read_within, read_within
 
 E = TypeVar("E")
 T = TypeVar("T")
+
+# However many calls of `wait` give up on a database that hangs, only so many of their threads stay behind.
+_READS_MAX = 8
 
 
 class Projection(Generic[Db]):
@@ -43,6 +48,9 @@ class Projection(Generic[Db]):
         async def load() -> str:
             return store.checkpoint(name)
 
+        async def load_within(seconds: float) -> str | None:
+            return read_within(lambda: store.checkpoint(name), reads, seconds)
+
         async def advance(expected: str, new: str, batches: Iterable[Batch[E]]) -> bool:
             def change(db: Any) -> None:
                 for batch in batches:
@@ -50,7 +58,8 @@ class Projection(Generic[Db]):
 
             return store.advance(name, expected, new, change)
 
-        access = Access(in_loop, load, advance, getattr(store, "is_transient", None))
+        reads = Semaphore(_READS_MAX)
+        access = Access(in_loop, load, load_within, advance, getattr(store, "is_transient", None))
         self._store, self._name = store, name
         self._runner = Runner(client._client, boundary, name, events, skip, access)
 
@@ -82,6 +91,9 @@ class Projection(Generic[Db]):
         """Waits until the read model shows all events that were saved before this call, or raises `TimeoutError`.
 
         The projection may run in another process. A checkpoint that does not fit raises the errors of `run`.
+
+        The timeout also holds if the database does not respond. Only an SQLite connection that is bound to its thread
+        waits for a lock as long as its own timeout says.
         """
         _drive(self._runner.wait(timeout))
 
@@ -115,6 +127,12 @@ class AsyncProjection(Generic[Db]):
         *,
         skip: Iterable[Position] = (),
     ) -> None:
+        async def load() -> str:
+            return await store.checkpoint(name)
+
+        async def load_within(seconds: float) -> str | None:
+            return await async_read_within(load, seconds)
+
         async def advance(expected: str, new: str, batches: Iterable[Batch[E]]) -> bool:
             async def change(db: Any) -> None:
                 for batch in batches:
@@ -124,9 +142,7 @@ class AsyncProjection(Generic[Db]):
 
         if not inspect.iscoroutinefunction(store.advance):
             raise TypeError(f"{type(store).__name__} blocks: give it to a Projection, and run that in a thread")
-        access = Access(
-            lambda work: work, lambda: store.checkpoint(name), advance, getattr(store, "is_transient", None)
-        )
+        access = Access(lambda work: work, load, load_within, advance, getattr(store, "is_transient", None))
         self._store, self._name = store, name
         self._runner = Runner(client, boundary, name, events, skip, access)
 

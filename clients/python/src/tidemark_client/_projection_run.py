@@ -21,6 +21,7 @@ from tidemark_client._position import START, Position, position_message
 from tidemark_client._projection_log import ProjectionLog
 from tidemark_client._selection import Selection
 from tidemark_client._spans import process_span
+from tidemark_client._store import causes
 from tidemark_client._subscription import Arrived, AsyncSubscription
 from tidemark_client._tasks import logger
 from tidemark_client._whole_saves import WholeSaves
@@ -35,7 +36,10 @@ Batch: TypeAlias = list[tuple[E, Event]]
 _IDLE = 0.5
 _STANDBY = 0.25
 _REPORT_EVERY = 5.0
+_POLL_FIRST = 0.001
 _POLL_MAX = 0.05
+# A step of `wait` that is under way at the deadline gets this long to end, so that only one that hangs is given up.
+_GRACE = 0.1
 _PAUSE_FIRST = 0.05
 _PAUSE_MAX = 5.0
 
@@ -46,6 +50,8 @@ class Access:
 
     in_loop: Callable[[Coroutine[Any, Any, Any]], Awaitable[Any]]
     load: Callable[[], Awaitable[str]]
+    load_within: Callable[[float], Awaitable[str | None]]
+    """`None` if the store has not responded within so many seconds."""
     advance: Callable[[str, str, Iterable[Batch[Any]]], Awaitable[bool]]
     """Applies the batches one after the other, in one transaction."""
     is_transient: Callable[[Exception], bool] | None
@@ -104,31 +110,42 @@ class Runner:
         await self._keep_following(_Course(await self._ask(self._log.latest_match())))
 
     async def wait(self, timeout: float) -> None:
-        deadline, pause, cause = monotonic() + timeout, 0.001, None
+        deadline = monotonic() + timeout
+
+        def time_left() -> float:
+            return max(deadline + _GRACE - monotonic(), 0)
 
         async def in_time(work: Coroutine[Any, Any, T]) -> T:
             try:
-                return await self._ask(asyncio.wait_for(work, timeout))
+                return await self._ask(asyncio.wait_for(work, time_left()))
             except TimeoutError:
                 raise TimeoutError(f"no node has responded in time, so {self._name} could not be waited for") from None
 
-        target, log = await in_time(self._log.latest_match()), await in_time(self._log.describe())
+        target = await in_time(self._log.latest_match())
+        log = await in_time(self._log.describe())
+        pause = _POLL_FIRST
+        cause: Exception | None = None
         while True:
             try:
-                checkpoint = await in_time(self._log.verify(await self._access.load(), log))
+                text = await self._access.load_within(time_left())
             except Exception as error:
                 if not self._is_transient(error):
                     raise
                 cause = error
             else:
+                if text is None:
+                    cause = cause or TimeoutError("it does not respond")
+                    break
+                checkpoint = await in_time(self._log.verify(text, log))
                 if checkpoint.position >= target:
                     return await in_time(self._log.check_coverage(checkpoint))
                 cause = None
             if monotonic() >= deadline:
-                advice = f"its database fails: {cause}" if cause else "check that it is running"
-                raise TimeoutError(f"the projection {self._name} has not caught up in time: {advice}") from cause
-            await self._ask(asyncio.sleep(pause))
+                break
+            await self._ask(asyncio.sleep(min(pause, deadline - monotonic())))
             pause = min(2 * pause, _POLL_MAX)
+        advice = f"its database fails: {cause}" if cause else "check that it is running"
+        raise TimeoutError(f"the projection {self._name} has not caught up in time: {advice}") from cause
 
     async def reset(self, clear: Callable[[], Awaitable[object]], accept_partial: bool) -> None:
         checkpoint = "" if accept_partial else await self._patiently(self._access.load)
@@ -342,13 +359,8 @@ class Runner:
         return [event for event in events if event.position not in self._skip]
 
     def _is_transient(self, error: Exception) -> bool:
-        """The application's function may have wrapped the error of its database."""
-        cause: BaseException | None = error
-        while self._access.is_transient and isinstance(cause, Exception):
-            if self._access.is_transient(cause):
-                return True
-            cause = cause.__cause__
-        return False
+        is_transient = self._access.is_transient
+        return is_transient is not None and any(map(is_transient, causes(error)))
 
     async def _ask(self, work: Coroutine[Any, Any, T]) -> T:
         result: T = await self._access.in_loop(work)

@@ -4,14 +4,12 @@ import asyncio
 import inspect
 import sqlite3
 from collections.abc import Awaitable, Callable, Sequence
-from concurrent.futures import Future
-from contextvars import copy_context
-from threading import Semaphore, Thread
 from time import monotonic
 from typing import Any
 
 from tidemark_client._cached import Folding
 from tidemark_client._cluster import Cluster
+from tidemark_client._store_calls import in_thread
 
 
 class Snapshots:
@@ -75,7 +73,7 @@ class Snapshots:
         seconds = max(self._deadline - monotonic(), 0)
         if inspect.iscoroutinefunction(method):
             return await asyncio.wait_for(method(*arguments), seconds)
-        future = _in_thread(lambda: method(*arguments), self._states.store_calls, seconds)
+        future = in_thread(lambda: method(*arguments), self._states.store_calls, seconds)
         try:
             if self._is_blocking:
                 return future.result(seconds)
@@ -84,23 +82,6 @@ class Snapshots:
         except sqlite3.ProgrammingError:
             # The connection serves only the thread that made it. It has a timeout of its own.
             return method(*arguments)
-
-
-def _in_thread(call: Callable[[], Any], room: Semaphore, seconds: float) -> Future[Any]:
-    """The threads of an executor would keep the process from ending."""
-    future: Future[Any] = Future()
-
-    def run() -> None:
-        if future.set_running_or_notify_cancel() and room.acquire(timeout=seconds):
-            try:
-                future.set_result(call())
-            except Exception as error:
-                future.set_exception(error)
-            finally:
-                room.release()
-
-    Thread(target=copy_context().run, args=[run], name="tidemark-snapshots", daemon=True).start()
-    return future
 
 
 async def _result(value: Any) -> Any:

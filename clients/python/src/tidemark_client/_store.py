@@ -1,6 +1,6 @@
 """What projections and snapshots need of a database."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Protocol, TypeVar
 
 Db = TypeVar("Db", covariant=True)
@@ -13,7 +13,7 @@ class Store(Protocol[Db]):
     """
 
     def checkpoint(self, name: str) -> str:
-        """The committed checkpoint of the projection `name`; empty at first."""
+        """The committed checkpoint of the projection `name`; empty at first. `wait` calls it in other threads."""
         ...
 
     def advance(self, name: str, expected: str | None, new: str, change: Callable[[Db], object]) -> bool:
@@ -36,3 +36,10 @@ class AsyncStore(Protocol[Db]):
     ) -> bool:
         """See `Store.advance`."""
         ...
+
+
+def causes(error: BaseException | None) -> Iterator[Exception]:
+    """The error and those that it was raised from: the application's function may have wrapped that of its database."""
+    while isinstance(error, Exception):
+        yield error
+        error = error.__cause__
