@@ -42,7 +42,11 @@ SETTINGS = """SELECT name, setting FROM pg_settings WHERE source = 'session' AND
 UNION ALL SELECT 'role', current_setting('role') WHERE current_setting('role') <> 'none'"""
 SET = "SELECT set_config(%s, %s, false)"
 
-_TRANSIENT = ("08", "53", "57P01", "57P02", "57P03", "57P05", "40001", "40P01", "55P03", "25P03", "25006")
+# A serialization failure, a deadlock and a lock timeout.
+_CONFLICTS = ("40001", "40P01", "55P03")
+_TRANSIENT = ("08", "53", "57P01", "57P02", "57P03", "57P05", "25P03", "25006", *_CONFLICTS)
+# A standby calls a serializable or a read-write transaction an unsupported feature. Only the text tells it from others.
+_STANDBY_REFUSALS = ("in a hot standby", "during recovery")
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +58,14 @@ class Recipe:
     settings: list[Row]
 
     def attempts(self) -> list[dict[str, Any]]:
-        """The driver has added the address of the host, which may have changed since."""
+        """The driver has added the address of the host, which may have changed since, as after a failover."""
         names = ["autocommit", "prepare_threshold", "row_factory", "cursor_factory"]
         same = self.parameters | {name: getattr(self.model, name) for name in names} | {"context": self.model}
-        return [same, same | {"hostaddr": None}] if same.get("host") and same.get("hostaddr") else [same]
+        if not (same.get("host") and same.get("hostaddr")):
+            return [same]
+        # A demoted primary still answers at that address. It comes last too, for a store that only reads a standby.
+        if_writable = {"target_session_attrs": "read-write"} | same
+        return [if_writable, same | {"hostaddr": None}, same]
 
 
 def recipe_of(connection: AnyConnection, settings: list[Row]) -> Recipe:
@@ -68,8 +76,19 @@ def recipe_of(connection: AnyConnection, settings: list[Row]) -> Recipe:
 def is_transient(error: Exception) -> bool:
     if not isinstance(error, psycopg.Error):
         return False
+    if isinstance(error, psycopg.errors.FeatureNotSupported):
+        return any(refusal in str(error) for refusal in _STANDBY_REFUSALS)
     # Without a state, the error is not the server's: the connection was lost or refused.
     return error.sqlstate.startswith(_TRANSIENT) if error.sqlstate else isinstance(error, psycopg.OperationalError)
+
+
+def is_conflict(error: Exception) -> bool:
+    """Whether another transaction has caused the error."""
+    return isinstance(error, psycopg.Error) and error.sqlstate in _CONFLICTS
+
+
+def is_idle(connection: AnyConnection) -> bool:
+    return connection.pgconn.transaction_status == TransactionStatus.IDLE
 
 
 def decoded(rows: list[tuple[Any, ...]]) -> list[Row]:

@@ -3,17 +3,30 @@
 import asyncio
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, contextmanager
-from typing import Any, Protocol
+from contextlib import (
+    AbstractAsyncContextManager,
+    AbstractContextManager,
+    asynccontextmanager,
+    contextmanager,
+    nullcontext,
+    suppress,
+)
+from typing import Any, Generic, Protocol, TypeVar
 
 import psycopg
 from psycopg import AsyncConnection, Connection
-from psycopg.errors import LockNotAvailable, ReadOnlySqlTransaction
+from psycopg.errors import LockNotAvailable
 from psycopg.rows import tuple_row
 
 from tidemark_client import _postgres_sql as sql
+from tidemark_client._store import causes
 
 __all__ = ["AsyncPostgresStore", "PostgresStore"]
+
+_C = TypeVar("_C", bound=sql.AnyConnection)
+
+# A store that connects by a function reads checkpoints on so many connections, however many requests wait.
+_READS_MAX = 4
 
 
 class _Pool(Protocol):
@@ -24,48 +37,110 @@ class _AsyncPool(Protocol):
     def connection(self) -> AbstractAsyncContextManager[AsyncConnection[Any]]: ...
 
 
-class _Store:
+class _Store(Generic[_C]):
+    """Knows which connections may be used again. It does no I/O."""
+
     # Seconds: the wait for the lock of the checkpoint, and the silence after which its holder counts as dead.
     _lock_timeout = 5.0
     _silence_max = 10.0
     _has_table = False
     _recipe: sql.Recipe | None = None
 
+    def __init__(self, given: _C | None) -> None:
+        self._given = given
+        # The connections between two calls, unless a pool has them.
+        self._idle: list[_C] = [] if given is None else [given]
+        self._guard = threading.Lock()
+        self._times_closed = 0
+
     def is_transient(self, error: Exception) -> bool:
-        """Whether the error may pass: a lost connection, a restart, a serialization failure, a deadlock or a lock."""
+        """Whether the error may pass: a lost connection, a restart, a standby, or a conflict between transactions."""
         return sql.is_transient(error)
 
     def _beginning(self, name: str, expected: str | None) -> tuple[str, ...]:
         timeout = f"{round(self._lock_timeout * 1000)}ms"
         return (sql.BEGIN_RESET,) if expected is None else (sql.BEGIN_BATCH, timeout, name)
 
+    def _is_spoiled(self, db: _C, error: BaseException | None) -> bool:
+        """After a transient error, a new connection may do better: the old one may lead to a demoted primary."""
+        was_interrupted = error is not None and not isinstance(error, Exception)
+        if db.broken or (was_interrupted and not sql.is_idle(db)):
+            return True
+        # A copy may lack settings of the application's connection, so a mere conflict does not cost it that.
+        if db is self._given and any(map(sql.is_conflict, causes(error))):
+            return False
+        return any(map(self.is_transient, causes(error)))
 
-class PostgresStore(_Store):
-    """A `tidemark_client.Store` on psycopg. It outlasts restarts of the server, and works through pgbouncer.
+    def _take_idle(self) -> _C | None:
+        with self._guard:
+            db = self._idle.pop() if self._idle else None
+        # The application may have broken its connection between two calls.
+        is_lost = db is not None and db.broken and self._recipe is not None
+        return None if is_lost else db
 
-    Give it a pool of `psycopg_pool`, a function that connects, or a connection that nothing else uses while the
-    projection runs. When that connection breaks, the store makes another with the same parameters, adapters and
-    session settings. It cannot see settings of your own, such as `app.tenant`, nor the other hosts of a list: for
-    those, give a function. So the function of the projection must use the connection that it gets.
+    def _put_back(self, db: _C, error: BaseException | None, times_closed: int) -> list[_C]:
+        """Keeps the connection for the next call, or returns it to be closed. The application's is never closed."""
+        is_spoiled = self._is_spoiled(db, error)
+        with self._guard:
+            if db is self._given:
+                is_kept = not is_spoiled or self._recipe is None
+            else:
+                is_kept = not is_spoiled and times_closed == self._times_closed
+            if is_kept:
+                self._idle.append(db)
+        return [] if is_kept or db is self._given else [db]
+
+    def _take_all_own(self) -> list[_C]:
+        """The idle connections to close. `_put_back` returns those that are in use now."""
+        with self._guard:
+            self._times_closed += 1
+            own = [db for db in self._idle if db is not self._given]
+            self._idle = [db for db in self._idle if db is self._given]
+        return own
+
+    @contextmanager
+    def _ended_if_spoiled(self, pooled: _C) -> Iterator[None]:
+        """A pool replaces a connection that comes back ended. With `close_returns`, `close` would not end it."""
+        try:
+            yield
+        except BaseException as error:
+            if self._is_spoiled(pooled, error):
+                pooled.pgconn.finish()
+            raise
+
+
+class PostgresStore(_Store[Connection[Any]]):
+    """A `tidemark_client.Store` on psycopg. It outlasts restarts and failovers, and works through pgbouncer.
+
+    Give it a pool of `psycopg_pool` or a function that connects. Each batch then has a connection to itself, so
+    projections can share the store. A connection that has met a transient error is closed.
+
+    It also takes a connection that nothing else uses while the projection runs. All calls then take turns on that.
+    After a transient error other than a conflict between transactions, the store makes another with the same
+    parameters, adapters and session settings. It cannot see settings of your own, such as `app.tenant`, nor the other
+    hosts of a list: for those, give a function. So the function of the projection must use the connection that it gets.
 
     If the checkpoint is locked by a batch whose client has been silent for 10 s, the active instance ends that session.
     """
 
     def __init__(self, connection: Connection[Any] | _Pool | Callable[[], Connection[Any]]) -> None:
-        self._source, self._lock = connection, threading.Lock()
-        self._db = connection if isinstance(connection, Connection) else None
-        if self._db is not None:
-            with self._connected():
+        super().__init__(connection if isinstance(connection, Connection) else None)
+        self._source = connection
+        self._read_turn: AbstractContextManager[object] = threading.Semaphore(_READS_MAX)
+        self._write_turn: AbstractContextManager[object] = nullcontext()
+        if self._given is not None:
+            self._read_turn = self._write_turn = threading.Lock()
+            with self._connected(self._write_turn):
                 pass
 
     def checkpoint(self, name: str) -> str:
         """See `tidemark_client.Store.checkpoint`."""
-        with self._connected() as db, db.transaction():
+        with self._connected(self._read_turn) as db, db.transaction():
             return next((str(row[0]) for row in _rows(db, sql.LOAD, name)), "")
 
     def advance(self, name: str, expected: str | None, new: str, change: Callable[[Connection[Any]], object]) -> bool:
         """See `tidemark_client.Store.advance`."""
-        with self._connected() as db:
+        with self._connected(self._write_turn) as db:
             stored = None
             try:
                 with db.transaction():
@@ -82,9 +157,9 @@ class PostgresStore(_Store):
             return is_ours
 
     def close(self) -> None:
-        """Closes a connection that the store has made itself."""
-        with self._lock:
-            self._drop()
+        """Closes the connections that the store has made itself. One that is in use is closed after that call."""
+        for db in self._take_all_own():
+            db.close()
 
     def _release(self, db: Connection[Any], name: str) -> None:
         try:
@@ -95,49 +170,41 @@ class PostgresStore(_Store):
             sql.warn_of_failed_release(name, error)
 
     @contextmanager
-    def _connected(self) -> Iterator[Connection[Any]]:
-        with self._lock, self._borrowed() as db:
+    def _connected(self, turn: AbstractContextManager[object]) -> Iterator[Connection[Any]]:
+        with self._borrowed(turn) as db:
             sql.check_idle(db)
             if not self._has_table:
                 with db.transaction():
                     _rows(db, sql.CREATE)
-                    if db is self._source:
+                    if db is self._given:
                         self._recipe = sql.recipe_of(db, _rows(db, sql.SETTINGS))
                 self._has_table = True
             yield db
 
     @contextmanager
-    def _borrowed(self) -> Iterator[Connection[Any]]:
+    def _borrowed(self, turn: AbstractContextManager[object]) -> Iterator[Connection[Any]]:
+        """A pool has its own limit, so `turn` is only for the other sources."""
         if not (isinstance(self._source, Connection) or callable(self._source)):
-            with self._source.connection() as db:
-                yield db
+            with self._source.connection() as pooled, self._ended_if_spoiled(pooled):
+                yield pooled
             return
-        if self._db is None or (self._db.broken and (self._recipe or self._db is not self._source)):
-            self._drop()
-            self._db = self._source() if callable(self._source) else self._reconnect()
-        try:
-            yield self._db
-        except ReadOnlySqlTransaction:
-            # After a failover, a new connection may lead to the primary.
-            self._drop()
-            raise
-
-    def _drop(self) -> None:
-        db, self._db = self._db, None
-        if db is self._source:
-            self._db = None if self._recipe else db
-        elif db is not None:
-            db.close()
+        times_closed = self._times_closed
+        with turn:
+            db = self._take_idle() or (self._source() if callable(self._source) else self._reconnect())
+            failure = None
+            try:
+                yield db
+            except BaseException as error:
+                failure = error
+                raise
+            finally:
+                for unwanted in self._put_back(db, failure, times_closed):
+                    unwanted.close()
 
     def _reconnect(self) -> Connection[Any]:
         assert self._recipe is not None
-        model, attempts = self._recipe.model, self._recipe.attempts()
-        try:
-            db: Connection[Any] = type(model).connect(**attempts[0])
-        except psycopg.OperationalError:
-            if len(attempts) == 1:
-                raise
-            db = type(model).connect(**attempts[1])
+        model = self._recipe.model
+        db = _connect(type(model), self._recipe.attempts())
         try:
             db.set_isolation_level(model.isolation_level)
             with db.transaction():
@@ -149,25 +216,29 @@ class PostgresStore(_Store):
         return db
 
 
-class AsyncPostgresStore(_Store):
+class AsyncPostgresStore(_Store[AsyncConnection[Any]]):
     """A `PostgresStore` for `tidemark_client.AsyncProjection`."""
 
     def __init__(
         self, connection: AsyncConnection[Any] | _AsyncPool | Callable[[], Awaitable[AsyncConnection[Any]]]
     ) -> None:
-        self._source, self._lock = connection, asyncio.Lock()
-        self._db = connection if isinstance(connection, AsyncConnection) else None
+        super().__init__(connection if isinstance(connection, AsyncConnection) else None)
+        self._source = connection
+        self._read_turn: AbstractAsyncContextManager[object] = asyncio.Semaphore(_READS_MAX)
+        self._write_turn: AbstractAsyncContextManager[object] = nullcontext()
+        if self._given is not None:
+            self._read_turn = self._write_turn = asyncio.Lock()
 
     async def checkpoint(self, name: str) -> str:
         """See `tidemark_client.Store.checkpoint`."""
-        async with self._connected() as db, db.transaction():
+        async with self._connected(self._read_turn) as db, db.transaction():
             return next((str(row[0]) for row in await _async_rows(db, sql.LOAD, name)), "")
 
     async def advance(
         self, name: str, expected: str | None, new: str, change: Callable[[AsyncConnection[Any]], Awaitable[object]]
     ) -> bool:
         """See `tidemark_client.Store.advance`."""
-        async with self._connected() as db:
+        async with self._connected(self._write_turn) as db:
             stored = None
             try:
                 async with db.transaction():
@@ -185,8 +256,8 @@ class AsyncPostgresStore(_Store):
 
     async def close(self) -> None:
         """See `PostgresStore.close`."""
-        async with self._lock:
-            await self._drop()
+        for db in self._take_all_own():
+            await db.close()
 
     async def _release(self, db: AsyncConnection[Any], name: str) -> None:
         try:
@@ -198,48 +269,41 @@ class AsyncPostgresStore(_Store):
             sql.warn_of_failed_release(name, error)
 
     @asynccontextmanager
-    async def _connected(self) -> AsyncIterator[AsyncConnection[Any]]:
-        async with self._lock, self._borrowed() as db:
+    async def _connected(self, turn: AbstractAsyncContextManager[object]) -> AsyncIterator[AsyncConnection[Any]]:
+        async with self._borrowed(turn) as db:
             sql.check_idle(db)
             if not self._has_table:
                 async with db.transaction():
                     await _async_rows(db, sql.CREATE)
-                    if db is self._source:
+                    if db is self._given:
                         self._recipe = sql.recipe_of(db, await _async_rows(db, sql.SETTINGS))
                 self._has_table = True
             yield db
 
     @asynccontextmanager
-    async def _borrowed(self) -> AsyncIterator[AsyncConnection[Any]]:
+    async def _borrowed(self, turn: AbstractAsyncContextManager[object]) -> AsyncIterator[AsyncConnection[Any]]:
         if not (isinstance(self._source, AsyncConnection) or callable(self._source)):
-            async with self._source.connection() as db:
-                yield db
+            async with self._source.connection() as pooled:
+                with self._ended_if_spoiled(pooled):
+                    yield pooled
             return
-        if self._db is None or (self._db.broken and (self._recipe or self._db is not self._source)):
-            await self._drop()
-            self._db = await (self._source() if callable(self._source) else self._reconnect())
-        try:
-            yield self._db
-        except ReadOnlySqlTransaction:
-            await self._drop()
-            raise
-
-    async def _drop(self) -> None:
-        db, self._db = self._db, None
-        if db is self._source:
-            self._db = None if self._recipe else db
-        elif db is not None:
-            await db.close()
+        times_closed = self._times_closed
+        async with turn:
+            db = self._take_idle() or await (self._source() if callable(self._source) else self._reconnect())
+            failure = None
+            try:
+                yield db
+            except BaseException as error:
+                failure = error
+                raise
+            finally:
+                for unwanted in self._put_back(db, failure, times_closed):
+                    await unwanted.close()
 
     async def _reconnect(self) -> AsyncConnection[Any]:
         assert self._recipe is not None
-        model, attempts = self._recipe.model, self._recipe.attempts()
-        try:
-            db: AsyncConnection[Any] = await type(model).connect(**attempts[0])
-        except psycopg.OperationalError:
-            if len(attempts) == 1:
-                raise
-            db = await type(model).connect(**attempts[1])
+        model = self._recipe.model
+        db = await _async_connect(type(model), self._recipe.attempts())
         try:
             await db.set_isolation_level(model.isolation_level)
             async with db.transaction():
@@ -249,6 +313,20 @@ class AsyncPostgresStore(_Store):
             await db.close()
             raise
         return db
+
+
+def _connect(kind: type[Connection[Any]], attempts: list[dict[str, Any]]) -> Connection[Any]:
+    for parameters in attempts[:-1]:
+        with suppress(psycopg.OperationalError):
+            return kind.connect(**parameters)
+    return kind.connect(**attempts[-1])
+
+
+async def _async_connect(kind: type[AsyncConnection[Any]], attempts: list[dict[str, Any]]) -> AsyncConnection[Any]:
+    for parameters in attempts[:-1]:
+        with suppress(psycopg.OperationalError):
+            return await kind.connect(**parameters)
+    return await kind.connect(**attempts[-1])
 
 
 def _rows(db: Connection[Any], statement: str, *values: object) -> list[sql.Row]:
