@@ -17,7 +17,8 @@ const maxWaitPoll = 50 * time.Millisecond
 // Store is a database with the tables of a projection and its checkpoint, which is an opaque string. Tx is the type of
 // its transactions. The package tidemark/sqlstore has a store for database/sql. See also [TransientErrors].
 type Store[Tx any] interface {
-	// Checkpoint returns the committed checkpoint of a projection, which is empty at first.
+	// Checkpoint returns the committed checkpoint of a projection, which is empty at first. It must return when ctx ends,
+	// because the deadline of [Projection.Wait] rests on that.
 	Checkpoint(ctx context.Context, name string) (string, error)
 	// Update begins a transaction, locks the checkpoint against other updates, and passes it to change. It then stores
 	// the checkpoint that change returns, and commits. If change fails, it rolls back and returns that error.

@@ -14,11 +14,15 @@ import (
 const (
 	serializationFailure = "40001"
 	lockNotAvailable     = "55P03"
+	featureNotSupported  = "0A000"
 )
 
 // transientStates are classes and codes: the connection, resources, a shutdown or a start, a timeout of an idle session or
 // transaction, a conflict between transactions, and a primary that has become a standby.
 var transientStates = []string{"08", "53", "57P01", "57P02", "57P03", "57P05", "25P03", serializationFailure, "40P01", lockNotAvailable, "25006"}
+
+// A standby calls a serializable or a read-write transaction an unsupported feature. Only the text tells it from others.
+var standbyRefusals = []string{"in a hot standby", "during recovery"}
 
 // IsTransient reports whether an error of this package may pass by itself: PostgreSQL is down, overloaded or read-only, or
 // has aborted the transaction in favour of another one, or SQLite is busy.
@@ -26,7 +30,11 @@ func IsTransient(err error) bool {
 	if _, isLost := errors.AsType[connectionError](err); isLost || err == nil {
 		return isLost
 	}
-	if state := sqlState(err); state != "" {
+	state := sqlState(err)
+	if state == featureNotSupported {
+		return slices.ContainsFunc(standbyRefusals, func(refusal string) bool { return strings.Contains(err.Error(), refusal) })
+	}
+	if state != "" {
 		return slices.ContainsFunc(transientStates, func(prefix string) bool { return strings.HasPrefix(state, prefix) })
 	}
 	// The drivers of SQLite have only its texts in common.

@@ -1,6 +1,9 @@
 // Package sqlstore keeps the checkpoints of projections beside their read models, in the table tidemark_checkpoints of a
 // SQLite or PostgreSQL database.
 //
+// After a transient error of PostgreSQL, the store closes the connection, so that the pool finds the new primary after a
+// failover. Projections may share a store. Each needs a connection while it applies a batch.
+//
 // The store keeps nothing in a session, so it works through PgBouncer in transaction mode if the driver does. Unless
 // PgBouncer keeps prepared statements, pgx needs default_query_exec_mode=exec for that, and lib/pq binary_parameters=yes.
 package sqlstore
@@ -9,8 +12,8 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -54,15 +57,19 @@ type Store struct {
 // the data source name if the driver sets none. To wait for a database that is down, repeat it while [IsTransient] holds.
 func New(ctx context.Context, db *sql.DB) (*Store, error) {
 	s := &Store{db: db}
-	if _, err := db.ExecContext(ctx, createTable); err != nil {
+	create := func(conn *sql.Conn) error {
+		_, err := conn.ExecContext(ctx, createTable)
+		return marked(err)
+	}
+	if err := s.borrowLive(ctx, always, create); err != nil {
 		// PostgreSQL fails if another instance creates the table at the same time, or without the permission to create one.
-		if _, missing := s.Checkpoint(ctx, ""); missing != nil {
-			return nil, fmt.Errorf("sqlstore: cannot create the table tidemark_checkpoints: %w", marked(err))
+		if _, missing := s.queryText(ctx, selectCheckpoint, ""); missing != nil {
+			return nil, fmt.Errorf("sqlstore: cannot create the table tidemark_checkpoints: %w", err)
 		}
 	}
 	// SQLite has no such function.
-	var version string
-	if err := marked(db.QueryRowContext(ctx, "SELECT version()").Scan(&version)); IsTransient(err) || ctx.Err() != nil {
+	version, err := s.queryText(ctx, "SELECT version()")
+	if IsTransient(err) || ctx.Err() != nil {
 		return nil, fmt.Errorf("sqlstore: cannot ask the database for its version: %w", cmp.Or(err, ctx.Err()))
 	}
 	s.isPostgres = strings.HasPrefix(version, "PostgreSQL")
@@ -74,23 +81,39 @@ func (s *Store) IsTransient(err error) bool { return IsTransient(err) }
 
 // Checkpoint returns the committed checkpoint of a projection, which is empty at first.
 func (s *Store) Checkpoint(ctx context.Context, name string) (checkpoint string, err error) {
-	err = s.db.QueryRowContext(ctx, selectCheckpoint, name).Scan(&checkpoint)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return "", fmt.Errorf("sqlstore: cannot read the checkpoint of %s: %w", name, marked(err))
+	checkpoint, err = untilDone(ctx, func() (string, error) { return s.queryText(ctx, selectCheckpoint, name) })
+	if err != nil {
+		return "", fmt.Errorf("sqlstore: cannot read the checkpoint of %s: %w", name, err)
 	}
 	return checkpoint, nil
 }
 
 // Update calls change in a transaction that holds the lock on the checkpoint, and commits the checkpoint that it returns.
 func (s *Store) Update(ctx context.Context, name string, change func(tx Tx, checkpoint string) (string, error)) error {
-	tx, checkpoint, err := s.lock(ctx, name)
-	// From repeatable read on, PostgreSQL refuses the lock if its last holder has changed the row.
-	for sqlState(err) == serializationFailure {
-		tx, checkpoint, err = s.lock(ctx, name)
+	hasLocked := false
+	err := s.borrowLive(ctx, func() bool { return !hasLocked }, func(conn *sql.Conn) error {
+		tx, checkpoint, err := s.lock(ctx, conn, name)
+		// From repeatable read on, PostgreSQL refuses the lock if its last holder has changed the row.
+		for sqlState(err) == serializationFailure && ctx.Err() == nil {
+			tx, checkpoint, err = s.lock(ctx, conn, name)
+		}
+		if err != nil {
+			return marked(err)
+		}
+		hasLocked = true
+		return s.commit(ctx, tx, name, checkpoint, change)
+	})
+	if hasLocked {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("sqlstore: cannot lock the checkpoint of %s: %w", name, marked(err))
+	if logger, isMarked := s.marks(ctx); isMarked && sqlState(err) == lockNotAvailable {
+		s.endDeadSessions(ctx, name, logger)
 	}
+	return fmt.Errorf("sqlstore: cannot lock the checkpoint of %s: %w", name, err)
+}
+
+// commit calls change, and ends the transaction that has locked the checkpoint.
+func (s *Store) commit(ctx context.Context, tx *sql.Tx, name, checkpoint string, change func(Tx, string) (string, error)) (err error) {
 	defer tx.Rollback()
 	if checkpoint, err = change(tx, checkpoint); err != nil {
 		// The error may be about any connection of the application. The rollback shows whether it is about this one.
@@ -109,12 +132,11 @@ func (s *Store) Update(ctx context.Context, name string, change func(tx Tx, chec
 }
 
 // lock begins a transaction, which it ends if it fails.
-func (s *Store) lock(ctx context.Context, name string) (tx *sql.Tx, checkpoint string, err error) {
-	if tx, err = s.db.BeginTx(ctx, nil); err != nil {
+func (s *Store) lock(ctx context.Context, conn *sql.Conn, name string) (tx *sql.Tx, checkpoint string, err error) {
+	if tx, err = conn.BeginTx(ctx, nil); err != nil {
 		return nil, "", err
 	}
-	logger, isActive := tidemark.ActiveInstance(ctx)
-	if isActive = isActive && s.isPostgres; isActive {
+	if _, isMarked := s.marks(ctx); isMarked {
 		checkpoint, err = s.lockWithMark(ctx, tx, name)
 	} else {
 		err = tx.QueryRowContext(ctx, lockCheckpoint, name).Scan(&checkpoint)
@@ -122,8 +144,11 @@ func (s *Store) lock(ctx context.Context, name string) (tx *sql.Tx, checkpoint s
 	if err != nil {
 		_ = tx.Rollback()
 	}
-	if isActive && sqlState(err) == lockNotAvailable {
-		s.endDeadSessions(ctx, name, logger)
-	}
 	return tx, checkpoint, err
+}
+
+// marks reports whether the transaction is that of an active instance in PostgreSQL, and returns the instance's logger.
+func (s *Store) marks(ctx context.Context) (logger *slog.Logger, isMarked bool) {
+	logger, isActive := tidemark.ActiveInstance(ctx)
+	return logger, isActive && s.isPostgres
 }

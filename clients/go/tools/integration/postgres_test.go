@@ -36,8 +36,18 @@ func newPostgresLedger(t *testing.T, through, options string, settings ...string
 	for _, setting := range settings {
 		testkit.Must(admin.Exec("ALTER DATABASE " + name + " SET " + setting))
 	}
+	return ledgerIn(t, testkit.Must(sql.Open("pgx", urlOf(t, through, name))))
+}
+
+func urlOf(t *testing.T, through, database string) string {
 	url := variable(t, through)
-	return ledgerIn(t, testkit.Must(sql.Open("pgx", url[:strings.LastIndex(url, "/")+1]+name+"?default_query_exec_mode=exec")))
+	return url[:strings.LastIndex(url, "/")+1] + database + "?default_query_exec_mode=exec"
+}
+
+func (l ledger) hasSessionThatWaits() bool {
+	const waiting = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
+	var count int
+	return l.db.QueryRow(waiting).Scan(&count) == nil && count > 0
 }
 
 // It is not parallel, because the restart ends the sessions of all tests.
@@ -80,11 +90,7 @@ func TestAProjectionRebuildsThroughPgBouncerWithStrictSettings(t *testing.T) {
 	testkit.NoError(t, p.Wait(t.Context()))
 	testkit.NoError(t, p.Reset(t.Context(), func(ctx context.Context, tx sqlstore.Tx) error {
 		l.Given(paid{2})
-		testkit.Eventually(t, "the active instance waits for the reset", func() bool {
-			const waiting = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
-			var count int
-			return l.db.QueryRow(waiting).Scan(&count) == nil && count > 0
-		})
+		testkit.Eventually(t, "the active instance waits for the reset", l.hasSessionThatWaits)
 		return deleteAll(ctx, tx)
 	}))
 	testkit.NoError(t, p.Wait(t.Context()))
