@@ -6,6 +6,7 @@ import static tidemark.client.Time.now;
 import java.lang.System.Logger.Level;
 import java.util.concurrent.Callable;
 import java.util.function.Consumer;
+import java.util.function.LongSupplier;
 import java.util.function.Supplier;
 
 /** The store of one projection, with unchecked exceptions. */
@@ -39,7 +40,13 @@ record Database<T>(Store<T> store, String name, Loop loop) {
 
   /** Outlasts outages for up to {@code patienceMs} each. */
   Patience patience(long patienceMs, Consumer<RuntimeException> onOutage) {
-    return new Patience(this, patienceMs, onOutage);
+    LongSupplier limit = () -> patienceMs == Time.FOREVER ? Long.MAX_VALUE : now() + patienceMs;
+    return new Patience(this, limit, onOutage);
+  }
+
+  /** Outlasts outages up to the deadline, whenever they begin. */
+  Patience patienceUntil(long deadline) {
+    return new Patience(this, () -> deadline, outage -> {});
   }
 
   private <R> R call(Callable<R> work) {
@@ -66,14 +73,18 @@ record Database<T>(Store<T> store, String name, Loop loop) {
   /** Repeats work on the store while that fails in ways that may pass. */
   static final class Patience {
     private final Database<?> database;
-    private final long patienceMs;
+
+    /** When to give up on an outage that begins now. */
+    private final LongSupplier limit;
+
     private final Consumer<RuntimeException> onOutage;
     private int failures;
     private long giveUpAt;
 
-    private Patience(Database<?> database, long patienceMs, Consumer<RuntimeException> onOutage) {
+    private Patience(
+        Database<?> database, LongSupplier limit, Consumer<RuntimeException> onOutage) {
       this.database = database;
-      this.patienceMs = patienceMs;
+      this.limit = limit;
       this.onOutage = onOutage;
     }
 
@@ -95,7 +106,7 @@ record Database<T>(Store<T> store, String name, Loop loop) {
 
     private void pause(RuntimeException failure) {
       if (failures++ == 0) {
-        giveUpAt = patienceMs == Time.FOREVER ? Long.MAX_VALUE : now() + patienceMs;
+        giveUpAt = limit.getAsLong();
       }
       if (now() >= giveUpAt) {
         throw failure;

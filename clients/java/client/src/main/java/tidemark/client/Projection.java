@@ -59,6 +59,7 @@ public final class Projection<E, T> {
   final Handler<E, T> handler;
   final Set<Position> skipped;
   final SelectionCheck selectionCheck;
+  private final Polls polls;
 
   /** The calls of this object that stand by. */
   final AtomicInteger standbys = new AtomicInteger();
@@ -90,6 +91,7 @@ public final class Projection<E, T> {
     this.skipped = skipped;
     database = new Database<>(requireNonNull(store), name, client.calls.loop());
     selectionCheck = new SelectionCheck(name, events);
+    polls = new Polls(name);
   }
 
   /**
@@ -160,7 +162,8 @@ public final class Projection<E, T> {
 
   /**
    * Waits until the read model shows all events that were saved before this call. The projection
-   * may run in another process.
+   * may run in another process. The store is read on other threads, so the timeout also holds if
+   * the database does not respond.
    *
    * @throws ProjectionException if that takes longer than {@code timeout}, or if the read model was
    *     built with a selection that lacks events of this one
@@ -169,18 +172,18 @@ public final class Projection<E, T> {
     long deadline = now() + Time.timeout("timeout", timeout);
     Client timed = client.withTimeout(timeout);
     Position target = latestMatch(timed);
-    History history = History.of(timed.calls, boundary);
-    for (int polls = 1; ; polls++) {
-      if (database
-          .patience(deadline - now(), outage -> {})
-          .outlast(() -> shows(target, timed.calls, history))) {
+    History history = polls.before(deadline, () -> History.of(timed.calls, boundary));
+    Supplier<Boolean> poll =
+        () -> polls.before(deadline, () -> shows(target, timed.calls, history));
+    for (int round = 1; ; round++) {
+      if (database.patienceUntil(deadline).outlast(poll)) {
         return;
       }
       if (now() >= deadline) {
         throw new ProjectionException(
             name, "has not caught up in time: check that it is running", null);
       }
-      client.calls.loop().pause(Time.backoff(polls, 1, POLL_MAX_MS));
+      client.calls.loop().pause(Math.min(Time.backoff(round, 1, POLL_MAX_MS), deadline - now()));
     }
   }
 
