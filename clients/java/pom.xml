@@ -43,6 +43,7 @@
     <opentelemetry.version>1.68.0</opentelemetry.version>
     <junit.version>5.14.5</junit.version>
     <junit.platform.version>1.14.5</junit.platform.version>
+    <hikari.version>7.1.0</hikari.version>
     <postgresql.version>42.7.15</postgresql.version>
     <sqlite.version>3.54.1.0</sqlite.version>
   </properties>

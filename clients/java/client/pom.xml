@@ -90,6 +90,12 @@
           <scope>test</scope>
         </dependency>
         <dependency>
+          <groupId>com.zaxxer</groupId>
+          <artifactId>HikariCP</artifactId>
+          <version>${hikari.version}</version>
+          <scope>test</scope>
+        </dependency>
+        <dependency>
           <groupId>org.postgresql</groupId>
           <artifactId>postgresql</artifactId>
           <version>${postgresql.version}</version>

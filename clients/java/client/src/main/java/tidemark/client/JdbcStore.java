@@ -10,6 +10,7 @@ import java.sql.Savepoint;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.Set;
+import java.util.function.Predicate;
 import javax.sql.DataSource;
 
 /**
@@ -19,6 +20,10 @@ import javax.sql.DataSource;
  * <p>It creates that table if it is missing. It takes a connection for each batch, so give it a
  * pool if connections are expensive. The connection goes back as it came, also through pgbouncer in
  * transaction mode.
+ *
+ * <p>After a transient failure of PostgreSQL it {@linkplain Connection#abort aborts} the
+ * connection, so that the pool drops it and finds the new primary after a failover. A conflict
+ * between transactions costs no connection, because not every data source can replace one.
  *
  * <p>In PostgreSQL it ends the session of another instance that holds the checkpoint and has been
  * silent for 10 s, as after the death of its machine. So a handler should not pause that long
@@ -42,6 +47,11 @@ public final class JdbcStore implements Store<Connection> {
     POSTGRES_BEHIND_POOLER
   }
 
+  @FunctionalInterface
+  private interface Use<R, X extends Exception> {
+    R apply(Connection db) throws SQLException, X;
+  }
+
   private final DataSource database;
   private final Postgres.Timing timing;
 
@@ -60,37 +70,33 @@ public final class JdbcStore implements Store<Connection> {
 
   @Override
   public String checkpoint(String name) throws SQLException {
-    try (Connection db = database.getConnection()) {
-      Sql.Undo session = prepare(db);
-      try (session) {
-        // A transaction that stayed open would keep its snapshot.
-        Sql.Undo transaction = db.getAutoCommit() ? () -> {} : db::rollback;
-        try (transaction) {
-          return load(db, name);
-        }
-      }
-    }
+    return borrow(
+        db -> {
+          // A transaction that stayed open would keep its snapshot.
+          Sql.Undo transaction = db.getAutoCommit() ? () -> {} : db::rollback;
+          try (transaction) {
+            return load(db, name);
+          }
+        });
   }
 
   @Override
   public boolean advance(String name, String expected, String next, Change<Connection> change)
       throws Exception {
-    try (Connection db = database.getConnection()) {
-      Sql.Undo session = prepare(db);
-      try (session) {
-        Sql.Undo transaction = Sql.transaction(db);
-        try (transaction) {
-          if (!lock(db, name, expected, next.isEmpty())) {
-            return false;
+    return borrow(
+        db -> {
+          Sql.Undo transaction = Sql.transaction(db);
+          try (transaction) {
+            if (!lock(db, name, expected, next.isEmpty())) {
+              return false;
+            }
+            apply(db, name, change);
+            // The checkpoint changes last, so that a commit in the middle cannot skip events.
+            Sql.update(db, SWAP, next, name, expected);
+            db.commit();
+            return true;
           }
-          apply(db, name, change);
-          // The checkpoint changes last, so that a commit in the middle cannot skip events.
-          Sql.update(db, SWAP, next, name, expected);
-          db.commit();
-          return true;
-        }
-      }
-    }
+        });
   }
 
   /**
@@ -100,9 +106,41 @@ public final class JdbcStore implements Store<Connection> {
    */
   @Override
   public boolean isTransient(Exception failure) {
+    return hasCause(failure, JdbcStore::mayPass);
+  }
+
+  private <R, X extends Exception> R borrow(Use<R, X> use) throws SQLException, X {
+    try (Connection db = database.getConnection()) {
+      try {
+        Sql.Undo session = prepare(db);
+        try (session) {
+          return use.apply(db);
+        }
+      } catch (Exception failure) {
+        if (hasCause(failure, Postgres::isOutage)) {
+          discard(db, failure);
+        }
+        throw failure;
+      }
+    }
+  }
+
+  /**
+   * JDBC cannot tell a pool to drop a connection, and HikariCP keeps one that only refuses writes.
+   * A pool drops one that it finds closed, which HikariCP does as it takes it back.
+   */
+  private static void discard(Connection db, Exception failure) {
+    try {
+      db.abort(Runnable::run);
+    } catch (SQLException | RuntimeException refusal) {
+      failure.addSuppressed(refusal);
+    }
+  }
+
+  private static boolean hasCause(Exception failure, Predicate<SQLException> isWanted) {
     Set<Throwable> seen = Collections.newSetFromMap(new IdentityHashMap<>());
     for (Throwable cause = failure; cause != null && seen.add(cause); cause = cause.getCause()) {
-      if (cause instanceof SQLException sql && mayPass(sql)) {
+      if (cause instanceof SQLException sql && isWanted.test(sql)) {
         return true;
       }
     }
@@ -116,7 +154,7 @@ public final class JdbcStore implements Store<Connection> {
     return failure.getSQLState() == null
         ? failure instanceof SQLTransientConnectionException
             || failure instanceof SQLRecoverableException
-        : Postgres.isTransient(failure.getSQLState());
+        : Postgres.isOutage(failure) || Postgres.isConflict(failure);
   }
 
   /** A reset has no mark, because no other instance may end it. */

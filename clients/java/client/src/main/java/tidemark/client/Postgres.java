@@ -11,6 +11,7 @@ import java.sql.Statement;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.regex.Pattern;
 
 /** What {@link JdbcStore} does only in PostgreSQL. It leaves no state in a session. */
@@ -26,8 +27,20 @@ final class Postgres {
   static final String LOCK_TIMEOUT = "55P03";
   static final String SERIALIZATION_FAILURE = "40001";
 
-  private static final Pattern TRANSIENT =
-      Pattern.compile("08...|53...|57P0[1235]|40001|40P01|55P03|25P03|25006");
+  private static final String FEATURE_NOT_SUPPORTED = "0A000";
+
+  /** A serialization failure, a deadlock and a lock timeout. */
+  private static final Set<String> CONFLICTS = Set.of(SERIALIZATION_FAILURE, "40P01", LOCK_TIMEOUT);
+
+  /** The connection, resources, a shutdown or a start, an idle timeout, and a standby. */
+  private static final Pattern OUTAGES = Pattern.compile("08...|53...|57P0[1235]|25P03|25006");
+
+  /**
+   * A standby calls a serializable or a read-write transaction an unsupported feature. Only the
+   * text tells it from others.
+   */
+  private static final Pattern STANDBY_REFUSAL =
+      Pattern.compile("in a hot standby|during recovery");
 
   /** The shared lock blocks nobody. It marks the transaction as one of this projection. */
   private static final String MARK =
@@ -53,8 +66,18 @@ final class Postgres {
 
   private Postgres() {}
 
-  static boolean isTransient(String state) {
-    return TRANSIENT.matcher(state).matches();
+  /** Whether another transaction has caused the failure, which must have a state. */
+  static boolean isConflict(SQLException failure) {
+    return CONFLICTS.contains(failure.getSQLState());
+  }
+
+  /** Whether the failure is one of the session or its server, so that another one may do better. */
+  static boolean isOutage(SQLException failure) {
+    String state = failure.getSQLState();
+    if (FEATURE_NOT_SUPPORTED.equals(state)) {
+      return STANDBY_REFUSAL.matcher(String.valueOf(failure.getMessage())).find();
+    }
+    return state != null && OUTAGES.matcher(state).matches();
   }
 
   /** Limits the waits for locks, and returns the limit to {@link #restore}. */
