@@ -11,6 +11,9 @@ import type { Decoded, Selection } from "./selection.js";
 import { backoff, now, sleep, within } from "./waiting.js";
 
 const POLL_MAX_MS = 50;
+/** A store that takes longer for a checkpoint is named as the reason of a timeout. */
+const SILENT_STORE_MS = 1000;
+const SILENT_STORE = "its database has not responded";
 
 /** A database with the tables of a projection and its checkpoint, which is an opaque string. */
 export interface Store<Db> {
@@ -105,9 +108,12 @@ export class Projection<E extends { data: object }, Db> {
     let advice = "no node has responded";
     const poll = async (signal: AbortSignal) => {
       const [target, log] = await Promise.all([this.#log.latestMatch(signal), this.#log.describe(signal)]);
+      advice = SILENT_STORE;
       for (let polls = 1; !signal.aborted; polls++) {
         try {
-          const checkpoint = await this.#log.verify(await store.checkpoint(name), log, signal);
+          const reading = Promise.resolve(store.checkpoint(name));
+          if ((await within(reading, SILENT_STORE_MS, signal)) === undefined) advice = SILENT_STORE;
+          const checkpoint = await this.#log.verify(await reading, log, signal);
           advice = "check that it is running";
           if (checkpoint.position.compare(target) >= 0) return await this.#log.checkCoverage(checkpoint, signal);
         } catch (error) {

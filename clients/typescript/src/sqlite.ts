@@ -2,9 +2,11 @@
 
 import { ProjectionError } from "./errors.js";
 import type { Store } from "./projection.js";
+import { backoff, now, sleep } from "./waiting.js";
 
 /** SQLITE_BUSY and SQLITE_LOCKED. */
 const LOCK_CODES = [5, 6];
+const LOCK_POLL_MAX_MS = 20;
 
 /** What `node:sqlite` and better-sqlite3 have in common. */
 export interface SqliteDatabase {
@@ -14,14 +16,14 @@ export interface SqliteDatabase {
 
 /** A {@link Store} on a connection that nothing else uses while the projection runs. It sets a busy timeout if there is none. */
 export function sqliteStore<Db extends SqliteDatabase>(db: Db): Store<Db> {
-  if (!firstColumn(db.prepare("PRAGMA busy_timeout").get())) db.exec("PRAGMA busy_timeout = 5000");
+  if (!busyTimeoutMs(db)) db.exec("PRAGMA busy_timeout = 5000");
   db.exec("CREATE TABLE IF NOT EXISTS tidemark_checkpoints (name TEXT PRIMARY KEY, checkpoint TEXT NOT NULL)");
   const select = db.prepare("SELECT checkpoint FROM tidemark_checkpoints WHERE name = ?");
   const replace = db.prepare("REPLACE INTO tidemark_checkpoints VALUES (?, ?)");
   const load = (name: string) => String(firstColumn(select.get(name)) ?? "");
 
-  const advance: Store<Db>["advance"] = async (name, expected, next, change) => {
-    db.exec("BEGIN IMMEDIATE; SAVEPOINT tidemark");
+  const begin = () => db.exec("BEGIN IMMEDIATE; SAVEPOINT tidemark");
+  const finish: Store<Db>["advance"] = async (name, expected, next, change) => {
     try {
       const isOurs = expected === undefined || load(name) === expected;
       // Without a pause if possible: another connection of this thread would block it while it waits for the lock.
@@ -42,14 +44,44 @@ export function sqliteStore<Db extends SqliteDatabase>(db: Db): Store<Db> {
 
   let previous: Promise<unknown> = Promise.resolve();
   return {
-    checkpoint: async (name) => load(name),
+    checkpoint: (name) => whenUnlocked(db, () => load(name), String),
     isTransient: isLocked,
     advance: (...given) => {
-      const result = previous.then(() => advance(...given));
+      const result = previous.then(() => whenUnlocked(db, begin, () => finish(...given)));
       previous = result.catch(() => {});
       return result;
     },
   };
+}
+
+/**
+ * Repeats `attempt` for the busy timeout while the file is locked, and calls `proceed` without a pause once it succeeds.
+ * SQLite's own wait would block the thread, and with it every deadline of the process.
+ */
+async function whenUnlocked<T, R>(
+  db: SqliteDatabase,
+  attempt: () => T,
+  proceed: (result: T) => R | Promise<R>,
+): Promise<R> {
+  const timeoutMs = busyTimeoutMs(db);
+  const deadline = now() + timeoutMs;
+  for (let attempts = 1; ; attempts++) {
+    let done: { result: T } | undefined;
+    db.exec("PRAGMA busy_timeout = 0");
+    try {
+      done = { result: attempt() };
+    } catch (error) {
+      if (!isLocked(error) || now() >= deadline) throw error;
+    } finally {
+      db.exec(`PRAGMA busy_timeout = ${timeoutMs}`);
+    }
+    if (done) return proceed(done.result);
+    await sleep(backoff(attempts, 1, LOCK_POLL_MAX_MS));
+  }
+}
+
+function busyTimeoutMs(db: SqliteDatabase): number {
+  return Number(firstColumn(db.prepare("PRAGMA busy_timeout").get()));
 }
 
 /** `node:sqlite` has the number of the error, and better-sqlite3 its name. */

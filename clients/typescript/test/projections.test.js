@@ -1,13 +1,16 @@
 // Projections into real SQLite. `scripts/check/check-projections.py` kills them.
 
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { DatabaseSync } from "@photostructure/sqlite";
 import * as tm from "tidemark-client";
 import { fixture } from "tidemark-client/testing";
 import { z } from "zod";
-import { PAID, until, warningsOf } from "./support.js";
+import { PAID, thrownBy, until, warningsOf } from "./support.js";
 
 const events = tm.defineEvents({ Counted: z.object({ n: z.int() }) });
 const counted = (n) => events.create("Counted", { n });
@@ -16,8 +19,7 @@ const insert = (instance) => (db, batch) => {
   for (const { data } of batch) db.prepare("INSERT INTO seen VALUES (?, ?)").run(instance, data.n);
 };
 
-function readModel() {
-  const db = new DatabaseSync(":memory:");
+function readModel(db = new DatabaseSync(":memory:")) {
   db.exec("CREATE TABLE seen (instance TEXT, n INTEGER)");
   const store = tm.sqliteStore(db);
   return {
@@ -71,4 +73,46 @@ test("a failed batch and an outdated instance change nothing", async (t) => {
   await assert.rejects(seen.catchUp(), tm.DecodeError);
   await assert.rejects(seen.wait({ timeoutMs: 100 }), { name: "TimeoutError" });
   assert.equal(rows(), "b1");
+});
+
+/** The message of a `wait` that times out after it has asked the store. On a busy machine, the first may not get so far. */
+async function timeoutOf(projection, firstMs) {
+  for (let timeoutMs = firstMs; ; timeoutMs *= 2) {
+    const { name, message } = await thrownBy(projection.wait({ timeoutMs }));
+    assert.equal(name, "TimeoutError");
+    if (!message.includes("no node has responded") || timeoutMs > 10_000) return message;
+  }
+}
+
+test("wait keeps its deadline if the store hangs, and names the store", async (t) => {
+  const log = await fixture(t);
+  const { project, store } = readModel();
+  await log.given(counted(1));
+  store.checkpoint = () => new Promise(() => {});
+  assert.match(await timeoutOf(project(log, assert.fail), 100), /its database has not responded/);
+});
+
+test("a locked file blocks neither the thread nor the deadline of wait", async (t) => {
+  const log = await fixture(t);
+  const directory = mkdtempSync(join(tmpdir(), "tidemark-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const own = new DatabaseSync(join(directory, "db"), { timeout: 120_000 });
+  const other = new DatabaseSync(join(directory, "db"));
+  const { project, rows, store } = readModel(own);
+  const seen = project(log, insert("a"));
+  await log.given(counted(1));
+
+  other.exec("BEGIN EXCLUSIVE");
+  const advancing = store.advance("other", "", "1/1", () => {});
+  assert.match(await timeoutOf(seen, 100), /its database has not responded/);
+  other.exec("ROLLBACK");
+  assert.equal(await advancing, true);
+  await seen.catchUp();
+  assert.equal(rows(), "a1");
+  assert.equal(own.prepare("PRAGMA busy_timeout").get().timeout, 120_000);
+
+  own.exec("PRAGMA busy_timeout = 10");
+  other.exec("BEGIN EXCLUSIVE");
+  assert.ok(store.isTransient(await thrownBy(store.checkpoint("seen"))));
+  other.exec("ROLLBACK");
 });
