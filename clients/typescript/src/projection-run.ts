@@ -246,12 +246,15 @@ export class ProjectionRun<E extends { data: object }, Db> {
   }
 }
 
-/** The application's function may have wrapped the error of its database. */
 export function isTransient(store: Store<unknown>, error: unknown): boolean {
+  return causesOf(error).some((cause) => store.isTransient?.(cause));
+}
+
+/** The error and its causes: the application's function may have wrapped the error of its database. */
+export function causesOf(error: unknown): unknown[] {
   const causes = new Set([error]);
   for (const cause of causes) {
-    if (store.isTransient?.(cause)) return true;
     if (cause instanceof Error && cause.cause) causes.add(cause.cause);
   }
-  return false;
+  return [...causes];
 }
