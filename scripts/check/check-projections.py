@@ -24,7 +24,7 @@ from local_nodes import Nodes, user_environment, wait_until
 from projectors import Postgres, Projector, Sqlite, compare_with_log, pay
 
 KILLS_PER_LEADER = 5
-WITH_POSTGRES = ("python", "go", "java")
+WITH_POSTGRES = ("python", "typescript", "go", "java")
 # A node cuts the batches of a subscription at 1,000 events. No size divides that, and the last one exceeds it.
 SAVE_EVENTS = [7, 33, 101] * 5 + [1203]
 

@@ -1,30 +1,59 @@
-// The program that `scripts/lib/projectors.py` runs: `projector.js MODE FILE`.
+// The program that `scripts/lib/projectors.py` runs: `projector.js MODE TARGET`.
+//
+// The target is a file of SQLite, or a `postgresql://` URL.
 
 import { createInterface } from "node:readline";
 import { DatabaseSync } from "@photostructure/sqlite";
-import { Client, combine, defineEvents, fromEnvironment, Projection, sqliteStore } from "tidemark-client";
+import pg from "pg";
+import { Client, combine, defineEvents, fromEnvironment, Projection, type Store, sqliteStore } from "tidemark-client";
+import { PostgresStore } from "tidemark-client/postgres";
 import { fixture } from "tidemark-client/testing";
 import { z } from "zod";
 
-const [mode, file = ""] = process.argv.slice(2);
+const ADD = `INSERT INTO totals VALUES ($1, 1, $2, $2) ON CONFLICT (account) DO UPDATE SET events = totals.events + 1,
+  total = totals.total + excluded.total, digest = (totals.digest * 31 + excluded.total) % 1000000007`;
+const CLEAR = "DELETE FROM totals";
+
+type Batch = { data: { account: string; amount: number } }[];
+
+/** The table `totals` in one kind of database. */
+interface Totals<Db> {
+  store: Store<Db>;
+  apply(db: Db, batch: Batch): unknown;
+  clear(db: Db): unknown;
+}
+
+function inSqlite(file: string): Totals<unknown> {
+  const db = new DatabaseSync(file, { timeout: 60_000 });
+  // As in the other languages, whatever this driver's default is.
+  db.exec("PRAGMA synchronous = FULL");
+  const add = db.prepare(ADD.replaceAll(/\$\d/g, "?"));
+  return {
+    store: sqliteStore(db),
+    apply(_, batch) {
+      for (const { data } of batch) add.run(data.account, data.amount, data.amount);
+    },
+    clear: () => db.exec(CLEAR),
+  };
+}
+
+function inPostgres(connectionString: string): Totals<pg.PoolClient> {
+  return {
+    store: new PostgresStore(new pg.Pool({ connectionString, allowExitOnIdle: true })),
+    async apply(db, batch) {
+      for (const { data } of batch) await db.query(ADD, [data.account, data.amount]);
+    },
+    clear: (db) => db.query(CLEAR),
+  };
+}
+
+const [mode, target = ""] = process.argv.slice(2);
 await using client = await Client.connect(fromEnvironment());
-const db = new DatabaseSync(file, { timeout: 60_000 });
-// As in the other languages, whatever this driver's default is.
-db.exec("PRAGMA synchronous = FULL");
-const add = db.prepare(`INSERT INTO totals VALUES (?, 1, ?, ?) ON CONFLICT DO UPDATE
-  SET events = events + 1, total = total + excluded.total, digest = (digest * 31 + excluded.total) % 1000000007`);
+const totals: Totals<unknown> = target.startsWith("postgresql://") ? inPostgres(target) : inSqlite(target);
+const { store, apply, clear } = totals;
 const types = defineEvents({ Paid: z.object({ account: z.string(), amount: z.int() }) });
 const events = types.select();
-const store = sqliteStore(db);
-const projection = new Projection(client, {
-  boundary: "payments",
-  name: "typescript",
-  events,
-  store,
-  apply(_, batch) {
-    for (const { data } of batch) add.run(data.account, data.amount, data.amount);
-  },
-});
+const projection = new Projection(client, { boundary: "payments", name: "typescript", events, store, apply });
 
 async function command([account = "", version, key]: string[], lines: AsyncIterator<string>): Promise<void> {
   let folded = 0;
@@ -59,7 +88,7 @@ if (mode === "run") {
 } else if (mode === "read") {
   for await (const _ of client.read("payments"));
 } else if (mode === "rebuild") {
-  await projection.reset(() => db.exec("DELETE FROM totals"));
+  await projection.reset(clear);
   await projection.catchUp();
 } else {
   for (let left = mode === "tests" ? 100 : 1; left > 0; left--) await (await fixture({ after() {} })).client.close();
