@@ -1,0 +1,1 @@
+"""The servers, faults and judges of check-neighbours.py."""

@@ -1,0 +1,162 @@
+"""Restarts and kills NATS servers while a relay publishes, and reads each replica of its stream."""
+
+import json
+import random
+import time
+from collections import Counter
+from functools import partial
+
+from local_nodes import PATIENCE_SECONDS
+
+from .nats_cluster import SERVERS, NatsCluster
+from .rounds import Round, Violation, comes_true, need, repeating
+
+BOUNDARY = "parcels"
+STREAM = f"TIDEMARK_{BOUNDARY}"
+# NATS replaces its log by a snapshot when it exceeds 8 MiB. The rest follows that snapshot.
+BACKLOG_EVENTS = 1500
+BACKLOG_EVENT_BYTES = 7000
+# Several at a time, so that the relay has more than one message in flight.
+TRICKLE_EVENTS = 5
+RESUMES_WITHIN_SECONDS = 15
+# An election takes NATS 4 to 9 s, and longer if it must be repeated. The relay has at least this time after it.
+AFTER_ELECTION_SECONDS = 8
+STATUS_WITHIN_SECONDS = 30
+
+
+class Story:
+    def __init__(self, round_: Round, nats: NatsCluster) -> None:
+        self.round = round_
+        self.nats = nats
+        self.choices = round_.choices("relay")
+        self.saves: list[int] = []
+        """Their sizes. Two threads append."""
+        self.elected_after = 0.0
+        """In seconds after the kill of the stream's leader, as is `resumed_after`."""
+        self.resumed_after = 0.0
+
+    def append(self, events: int = TRICKLE_EVENTS, size: int = 0) -> None:
+        self.round.append(BOUNDARY, ({"label": random.randbytes(size // 2).hex()} for _ in range(events)))
+        self.saves.append(events)
+
+    def miss_backlog(self) -> None:
+        """A follower is away for so long that it must catch up from a snapshot."""
+        leader = self._leader()
+        away = self.choices.choice([server for server in SERVERS if server != leader])
+        take_down = self.choices.choice([self.nats.stop, self.nats.kill])
+        take_down(away)
+        self.append(BACKLOG_EVENTS, BACKLOG_EVENT_BYTES)
+        self.expect_progress(f"{away} went down")
+        self._bring_back(away)
+
+    def kill_leader(self) -> None:
+        leader = self._leader()
+        self.nats.kill(leader)
+        killed_at = time.monotonic()
+        self._leader()
+        self.elected_after = time.monotonic() - killed_at
+        self.expect_progress("the stream's leader was killed")
+        self.resumed_after = time.monotonic() - killed_at
+        self._bring_back(leader)
+
+    def restart_all(self) -> None:
+        for server in self.choices.sample(SERVERS, len(SERVERS)):
+            self.nats.stop(server)
+            self._bring_back(server)
+        self.expect_progress("a rolling restart")
+
+    def expect_progress(self, since: str) -> None:
+        """Waits until a replica has an event that is appended from now on."""
+        wanted = sum(self.saves) + 1
+        if not comes_true(lambda: any(self.nats.count(server, STREAM) >= wanted for server in SERVERS)):
+            raise Violation("relay", f"no progress {PATIENCE_SECONDS} s after {since}: {self.describe()}")
+
+    def describe(self) -> str:
+        counts = {server: self.nats.count(server, STREAM) for server in SERVERS}
+        health = {server: self.nats.health(server) for server in SERVERS}
+        return f"of {sum(self.saves)} events the replicas hold {counts}; health: {health}; {_troubled_relays(self.round)}"
+
+    def _leader(self) -> str:
+        leader = None
+
+        def is_elected() -> bool:
+            nonlocal leader
+            leader = self.nats.leader(STREAM)
+            return leader is not None
+
+        need("the stream has a leader", is_elected)
+        return str(leader)
+
+    def _bring_back(self, server: str) -> None:
+        self.nats.start(server)
+        wanted = sum(self.saves)
+        if not comes_true(lambda: self.nats.count(server, STREAM) >= wanted and self.nats.is_settled(STREAM)):
+            raise Violation("replicas", f"{server} has not caught up in {PATIENCE_SECONDS} s: {self.describe()}")
+
+
+def play(round_: Round) -> str:
+    assert round_.nats
+    story = Story(round_, round_.nats)
+    round_.command("boundary", "create", BOUNDARY)
+    with repeating(story.append, every=0.4):
+        story.expect_progress("its start")
+        need("the stream has three replicas", partial(round_.nats.is_settled, STREAM))
+        for fault in story.choices.sample([story.miss_backlog, story.kill_leader, story.restart_all], 3):
+            fault()
+    events = judge_replicas(story)
+    judge_resumption(story)
+    judge_status(round_)
+    return f"each replica holds the {events} events; the leader's kill held the relay up for {story.resumed_after:.0f} s"
+
+
+def judge_replicas(story: Story) -> int:
+    """Each replica holds every event once, in order."""
+    nats = story.nats
+    expected = [json.loads(line)["position"] for line in story.round.command("read", BOUNDARY).splitlines()]
+    if not comes_true(lambda: all(nats.count(server, STREAM) >= len(expected) for server in SERVERS)):
+        raise Violation("replicas", story.describe())
+    leader = nats.leader(STREAM)
+    # The leader comes first, which saves an election.
+    for server in sorted(SERVERS, key=lambda server: server != leader):
+        held = _read_replica(nats, server)
+        if held != expected:
+            missing = len(set(expected) - set(held))
+            surplus = (Counter(held) - Counter(expected)).total()
+            first = next((index for index, pair in enumerate(zip(held, expected)) if pair[0] != pair[1]), len(expected))
+            evidence = f"{server} lacks {missing} of {len(expected)} events and has {surplus} too many"
+            raise Violation("replicas", f"{evidence}; it differs from message {first + 1} on")
+    return len(expected)
+
+
+def _read_replica(nats: NatsCluster, server: str) -> list[str]:
+    give_up = time.monotonic() + PATIENCE_SECONDS
+    while (positions := nats.positions(server, STREAM)) is None:
+        if time.monotonic() > give_up:
+            raise TimeoutError(f"{server} has not become the leader of {STREAM} in {PATIENCE_SECONDS} s")
+        nats.ask_to_lead(server, STREAM)
+        comes_true(lambda: nats.leader(STREAM) == server, patience=3, every=0.1)
+    return positions
+
+
+def judge_resumption(story: Story) -> None:
+    """The relay goes on soon after the stream has a leader again."""
+    if story.resumed_after > max(RESUMES_WITHIN_SECONDS, story.elected_after + AFTER_ELECTION_SECONDS):
+        evidence = f"it went on {story.resumed_after:.0f} s after the stream's leader was killed"
+        raise Violation("relay", f"{evidence}, although NATS had another after {story.elected_after:.0f} s")
+
+
+def judge_status(round_: Round) -> None:
+    """With NATS sound again, `lease list` shows no problem of any boundary's relay."""
+    if not comes_true(lambda: not _troubled_relays(round_), STATUS_WITHIN_SECONDS, every=1):
+        raise Violation("status", f"NATS is sound, but `lease list` shows {_troubled_relays(round_)}")
+
+
+def _troubled_relays(round_: Round) -> dict[str, str]:
+    relays = {lease["boundary"]: lease["relay"] for lease in round_.json("lease", "list") if lease["kind"] == "relay"}
+    troubled = {}
+    for boundary, relay in ({BOUNDARY: None} | relays).items():
+        if relay is None:
+            troubled[boundary] = "no status"
+        elif relay["state"] != "running" or relay["last_error"]:
+            troubled[boundary] = f"{relay['state']}, {relay['last_error']}"
+    return troubled
