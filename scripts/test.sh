@@ -301,6 +301,9 @@ rust_courses() {
 manual() { RUST_EXAMPLES=$built scripts/check/check-docs.py "$built/tidemark"; }
 webhooks() { "$(scripts/setup/python-tools.sh)/python" scripts/check/check-webhooks.py "$@"; }
 orders() { ! has_language python || PATH=$built:$PATH clients/python/tasks check-orders; }
+beside_neighbours() { # NATS arguments
+    RUST_EXAMPLES=$built scripts/check/check-neighbours.py "$built/tidemark" "${languages[@]}" rust --nats "$@"
+}
 archive() { nice -n 5 scripts/check/check-archive.py "$built/tidemark" --jobs 3 "${drills[@]}"; }
 
 build_clients() {
@@ -329,6 +332,7 @@ tier_test-clients() {
             side_by_side webhooks "$built/tidemark" -- side_by_side rust_courses -- orders
         step "the commands and programs of the README and the manual, cached models against a full fold, and drills of the archive" \
             side_by_side manual -- side_by_side models -- archive
+        step "a relay, workers and a projection beside NATS, PostgreSQL and proxies that fail" beside_neighbours "${NATS_SERVERS##*:}"
     fi
     step "conformance of the clients" suite sqlite --language rust "${languages[@]/#/--language=}"
     step "seeded faults of a client are caught" client_faults
@@ -388,9 +392,22 @@ nemeses() {
     "$built/chaos" run --seed "$1" --nemesis "${faults[turn]}" --engine "${engines[$1 % 2]}" --archive --time 1 --time-limits report \
         --report "$report" && { ! command -v go >/dev/null || scripts/check/porcupine.sh "$report"; }
 }
+# The seed also chooses one of five languages, so ten seeds in a row have each with both releases.
+neighbours() { beside_neighbours "${clustered_nats[$1 % 2]}" --seed "$1"; }
+build_for_neighbours() {
+    install_nats
+    # Where a replica of 2.15 stops, one of 2.12 goes on with a gap.
+    clustered_nats=("${NATS_SERVERS##*:}" "$(scripts/setup/nats-servers.sh 2.12.8)")
+    wants packages || build_clients
+}
+check_neighbours() {
+    step "faults of the neighbours from seed $SEED" explore "$(share 15)" neighbours
+    local replay="make nightly ONLY=neighbours SEED=$SEED MINUTES=0"
+    step "seeded faults: each judge of the neighbours catches one" beside_neighbours "${clustered_nats[1]}" --seed "$SEED" --seeded-faults
+}
 
 tier_nightly() {
-    local deadline parts=(packages properties nemeses histories sites simulations fuzzing) is_privileged=false
+    local deadline clustered_nats parts=(packages properties nemeses neighbours histories sites simulations fuzzing) is_privileged=false
     MINUTES=${MINUTES:-60} SEED=${SEED:-$((RANDOM << 15 | RANDOM))}
     [[ $MINUTES,$SEED =~ ^(0|[1-9][0-9]{0,4}),(0|[1-9][0-9]{0,14})$ ]] ||
         { echo "MINUTES and SEED must be whole numbers, but are $MINUTES and $SEED" >&2; exit 2; }
@@ -415,6 +432,7 @@ tier_nightly() {
         fi
     fi
     ! wants packages || build_for_packages
+    ! wants neighbours || build_for_neighbours
     ! wants fuzzing || step "the fuzz targets build" scripts/check/fuzz.sh build
 
     deadline=$((SECONDS + 60 * MINUTES))
@@ -422,6 +440,7 @@ tier_nightly() {
     ! wants packages || check_packages
     ! wants properties || step "property tests from seed $SEED" explore "$(share 15)" properties
     ! wants nemeses || step "faults on real processes from seed $SEED" explore "$(share 25)" nemeses
+    ! wants neighbours || check_neighbours
     ! wants histories || step "whole histories from seed $SEED" explore "$(share 25)" histories
     ! wants sites || step "histories on two sites from seed $SEED" explore "$(share 25)" sites
     ! wants simulations || step "simulations from seed $SEED" explore "$(share 65)" simulations
