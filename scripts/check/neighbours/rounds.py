@@ -19,6 +19,9 @@ from .proxy import Proxy
 
 # A client gives a connection up after 2 s of silence.
 STALL_SECONDS = 3
+# The nodes suffer no fault here, so a busy machine is not to cost them their leader.
+PATIENT_ELECTIONS = ("--raft-election-min-ms=2000", "--raft-election-max-ms=4000")
+EXIT_CODE_UNAVAILABLE = 3
 
 interrupted = threading.Event()
 """Ends all waiting, so that the parts stop their processes."""
@@ -61,7 +64,13 @@ class Round:
         return closing(Proxy(self.nodes.addresses))
 
     def command(self, *words: str) -> str:
-        return self.nodes.program.output(*words)
+        """What a command prints. It must be safe to repeat, which happens if the cluster is unavailable."""
+        give_up = time.monotonic() + PATIENCE_SECONDS
+        while (ended := self.nodes.program.run(*words)).returncode != 0:
+            if ended.returncode != EXIT_CODE_UNAVAILABLE or time.monotonic() > give_up:
+                raise RuntimeError(f"tidemark {' '.join(words)} ended with {ended.returncode}: {ended.stderr}")
+            pause(0.5)
+        return ended.stdout
 
     def json(self, *words: str) -> Any:
         return json.loads(self.command(*words, "--json"))
@@ -106,7 +115,8 @@ def repeating(action: Callable[[], None], every: float) -> Iterator[None]:
             yield
         finally:
             done.set()
-        repeats.result()
+            # If the action has failed, that is why a judge has seen no progress.
+            repeats.result()
 
 
 class _LoggingProgram(Program):
@@ -131,7 +141,7 @@ def running(plan: Plan, directory: Path) -> Iterator[Round]:
         front = at_end.enter_context(closing(Proxy(nodes.addresses)))
         build = _LoggingProgram(plan.tidemark, directory)
         for number, address in enumerate(front.addresses, 1):
-            nodes.start_node(number, f"--advertise={address}", *flags, build=build)
+            nodes.start_node(number, f"--advertise={address}", *PATIENT_ELECTIONS, *flags, build=build)
         nodes.start_missing()
         if nats:
             need("NATS has formed a cluster", nats.is_formed)
