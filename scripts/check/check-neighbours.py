@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Runs three nodes beside a NATS cluster, a PostgreSQL pair, proxies and real workers, through the faults of an ordinary week.
+"""Runs three nodes beside a NATS cluster, a PostgreSQL pair, proxies and real workers, with everyday faults.
 
-It judges effects: the replicas of a stream, the writes of handlers, and the rows of a read model. The languages take turns by
-the seed of the round. All servers listen on loopback. A round that fails keeps its files.
+It judges effects: the replicas of a stream, the writes of handlers, and the rows of a read model. The languages take
+turns by the seed of the round. All servers listen on loopback. A round that fails keeps its files.
 
 It ends with 1 if a judge has found a problem, and with 2 if a round could not be played.
 """
@@ -125,7 +125,7 @@ def main() -> None:
     parser.add_argument(
         "--seeded-faults",
         action="store_true",
-        help="plants a fault for each part instead, and passes if its judge catches it; needs a build with seeded-faults",
+        help="passes if each part catches a seeded fault; needs a build with the feature seeded-faults",
     )
     options = parser.parse_args()
     if "relay" in options.only:

@@ -43,7 +43,7 @@ class Write:
 
 
 class Driver:
-    """A process. `handle` gets each call and must not block; the handler runs until `finish`, which adds to `writes`."""
+    """A process. `handle` gets each call and must not block. A handler runs until `finish` adds its write."""
 
     def __init__(self, round_: Round, name: str, handle: Callable[[Call], None], writes: list[Write]) -> None:
         self.name = name

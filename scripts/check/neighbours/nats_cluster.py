@@ -89,7 +89,7 @@ class NatsCluster:
             ask(self._clients[server], f"STREAM.LEADER.STEPDOWN.{stream}", [wish], timeout=2)
 
     def positions(self, server: str, stream: str) -> list[str] | None:
-        """The positions of the events in a server's copy. Only a leader shows them, so None unless it leads throughout."""
+        """The positions of the events in a server's copy. None unless it leads: only a leader shows them."""
         if not self._leads(server, stream):
             return None
         last = self.replica(server, stream).get("state", {}).get("last_seq", 0)

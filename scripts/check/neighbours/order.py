@@ -74,7 +74,7 @@ class Story:
             self.driver.finish(call)
 
     def _occupy_worker(self, trouble: str, grace_ms: int = 20_000) -> int:
-        """Starts a worker, and returns it once it has handlers that run, with later events of their accounts waiting."""
+        """Starts a worker, and returns it once handlers run and later events of their accounts wait."""
         accounts = [f"{trouble}-{number}" for number in range(ACCOUNTS_PER_TROUBLE)]
         self.is_slow = True
         # A worker whose handlers are all busy asks for no events when it reconnects.

@@ -74,7 +74,8 @@ class Story:
     def describe(self) -> str:
         counts = {server: self.nats.count(server, STREAM) for server in SERVERS}
         health = {server: self.nats.health(server) for server in SERVERS}
-        return f"of {sum(self.saves)} events the replicas hold {counts}; health: {health}; {_troubled_relays(self.round)}"
+        troubled = _troubled_relays(self.round) or "none"
+        return f"of {sum(self.saves)} events the replicas hold {counts}; health: {health}; troubled relays: {troubled}"
 
     def _leader(self) -> str:
         leader = None
@@ -106,7 +107,7 @@ def play(round_: Round) -> str:
     events = judge_replicas(story)
     judge_resumption(story)
     judge_status(round_)
-    return f"each replica holds the {events} events; the leader's kill held the relay up for {story.resumed_after:.0f} s"
+    return f"each replica holds the {events} events; its leader's kill cost the relay {story.resumed_after:.0f} s"
 
 
 def judge_replicas(story: Story) -> int:
