@@ -21,7 +21,6 @@ const TRANSIENT_STATES = [
   "40001", // A serialization failure.
   "40P01", // A deadlock.
   LOCK_NOT_AVAILABLE,
-  READ_ONLY, // The primary has become a standby.
 ];
 
 /** `pg` reports a lost or refused connection with plain errors, which look like those of the application. */
@@ -41,9 +40,16 @@ export function stateOf(error: unknown): string | undefined {
   return severity && typeof code === "string" ? code : undefined;
 }
 
+/** A standby calls a serializable or a read-write transaction an unsupported feature. Only the text tells it from others. */
+function isOfStandby(error: unknown): boolean {
+  const state = stateOf(error);
+  return state === READ_ONLY || (state === "0A000" && /in a hot standby|during recovery/.test(Object(error).message));
+}
+
 export function mayPass(error: unknown): boolean {
   const state = stateOf(error) ?? "";
-  return error instanceof ConnectionError || TRANSIENT_STATES.some((prefix) => state.startsWith(prefix));
+  const isTransient = TRANSIENT_STATES.some((prefix) => state.startsWith(prefix));
+  return isTransient || isOfStandby(error) || error instanceof ConnectionError;
 }
 
 /** A pool emits `error` when an idle connection breaks, which ends the process unless somebody listens. */
@@ -86,7 +92,7 @@ export class Session {
     const causes = causesOf(error);
     this.db.release(this.breakage !== undefined || causes.some(mayPass));
     this.db.off("error", this.onError);
-    if (causes.some((cause) => stateOf(cause) === READ_ONLY)) this.closeIdleConnections();
+    if (causes.some(isOfStandby)) this.closeIdleConnections();
   }
 
   /** Runs one of the store's own statements. Of several in one text, the last gives the rows. */

@@ -234,6 +234,14 @@ test("after an error that may pass, the batch is applied again on another connec
   assert.deepEqual([await rows(), pids.size], [[1], 5]);
 });
 
+test("of the unsupported features, only those of a standby may pass", async (t) => {
+  const store = (await setUp(t)).newStore();
+  const refuse = (text) => (db) => db.query(`DO $$ BEGIN RAISE SQLSTATE '0A000' USING MESSAGE = '${text}'; END $$`);
+  const mayPass = async (text) => store.isTransient(await thrownBy(store.advance("seen", "", "1/1", refuse(text))));
+  assert.equal(await mayPass("cannot use serializable mode in a hot standby"), true);
+  assert.equal(await mayPass("cannot alter type of a column used by a view"), false);
+});
+
 test("one attempt rids the pool of its connections to a server that has become read-only", async (t) => {
   const { pool, rows } = await setUp(t);
   const own = pool();
