@@ -91,7 +91,7 @@ fn a_conflict_without_a_barrier_comes_from_a_state_that_is_too_old() {
 
 #[test]
 fn a_read_that_joins_a_running_round_is_stale() {
-    caught(115, &["read-joins-running-round"], &["linearizable_reads", "latest_linearizable"]);
+    caught(23, &["read-joins-running-round"], &["linearizable_reads", "latest_linearizable"]);
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn a_read_without_a_barrier_misses_acknowledged_saves() {
 
 #[test]
 fn a_subscription_without_a_barrier_calls_itself_caught_up_too_early() {
-    caught(27, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
+    caught(0, &["subscribes-without-barrier"], &["caught_up_is_fresh"]);
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn a_subscription_whose_lease_is_over_is_served_beside_the_next_one() {
 
 #[test]
 fn an_event_that_is_shown_before_its_time_is_found() {
-    caught(1, &["shows-ahead"], &["scheduled_happen_once"]);
+    caught(0, &["shows-ahead"], &["scheduled_happen_once"]);
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn a_position_that_goes_back_is_not_kept() {
 
 #[test]
 fn unchecked_ids_are_given_twice_after_a_wrong_start() {
-    caught(15, &["ids-behind", "ids-unchecked"], &["positions_increase", "acknowledged_once"]);
+    caught(2, &["ids-behind", "ids-unchecked"], &["positions_increase", "acknowledged_once"]);
 }
 
 #[test]
@@ -334,7 +334,7 @@ fn an_erasure_with_one_plan_misses_events() {
 
 #[test]
 fn a_check_from_before_an_erasure_lets_a_save_through() {
-    caught(7, &["erasure-unseen"], &["conditions_see_erasure"]);
+    caught(1, &["erasure-unseen"], &["conditions_see_erasure"]);
 }
 
 #[test]
