@@ -29,7 +29,7 @@ const (
 	park
 	extend
 	release
-	again // A nack that uses up no attempt.
+	redeliver // A nack that uses up no attempt.
 )
 
 // verdictOf is what becomes of an event whose handler has returned err.
@@ -131,7 +131,7 @@ func (s *session) settleRequest(batch *settleBatch) *v1.SettleRequest {
 		request.Verdict = &v1.SettleRequest_Nack{Nack: message}
 	case park:
 		request.Verdict = &v1.SettleRequest_Park{Park: &v1.Park{Reason: v.reason}}
-	case again:
+	case redeliver:
 		request.Verdict = &v1.SettleRequest_Nack{Nack: &v1.Nack{KeepsAttempt: true}}
 	case extend:
 		request.Verdict = &v1.SettleRequest_Extend{Extend: &v1.Extend{}}

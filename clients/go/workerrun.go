@@ -161,7 +161,7 @@ func (r *workerRun) take(s *session, message *v1.Delivery) {
 		r.inProgress[key] = d
 	case message.IsCarriedOver:
 		// It was lost with the stream, or its failure was. It comes again, with its data.
-		r.settle(d, verdict{kind: again})
+		r.settle(d, verdict{kind: redeliver})
 	case r.isStopping:
 		r.settle(d, verdict{kind: release})
 	default:
@@ -230,7 +230,7 @@ func (r *workerRun) settle(d *delivery, v verdict) {
 func (r *workerRun) count(key eventKey, kind verdictKind, result v1.SettleResult) {
 	isParked := result == v1.SettleResult_SETTLE_RESULT_PARKED
 	switch {
-	case kind == extend || kind == again:
+	case kind == extend || kind == redeliver:
 	case kind == release:
 		r.summary.GivenBack++
 	case result != v1.SettleResult_SETTLE_RESULT_DONE && !isParked:
