@@ -108,7 +108,6 @@ impl Groups {
         let (sender, deliveries) = mpsc::channel(BATCHES_QUEUED);
         let consumer = Consumer {
             name: opening.consumer_name,
-            worker_id: worker_id(&opening.worker_id),
             difference: opening.difference,
             node_id: opening.node_id,
             credit: opening.credit,
@@ -120,7 +119,7 @@ impl Groups {
         };
         let id = self.next_consumer();
         let inbox = running.inbox;
-        let joined = inbox.send(Message::Join(id, consumer)).await;
+        let joined = inbox.send(Message::Join(id, worker_id(&opening.worker_id), consumer)).await;
         joined.map_err(|_| ApiError::NotLeader { leader: None })?;
         let (executor, stats) = (Arc::clone(&environment.executor), Arc::clone(&self.shared.stats));
         stats.joined();

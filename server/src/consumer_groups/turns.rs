@@ -109,7 +109,6 @@ mod tests {
         let consumers = consumers.map(|(conduct, credit, active_until_ms)| Consumer {
             difference: String::new(),
             name: String::new(),
-            worker_id: Default::default(),
             node_id: 1,
             credit,
             tags: Arc::new(DeliveryTags::new([[0; 16]; 2])),

@@ -393,3 +393,16 @@ fn a_suspect_whose_failure_found_no_room_is_offered_as_one_until_its_worker_is_b
     tracker.acquit([7; 16]);
     assert_eq!((tracker.offers_suspect(), tracker.deliverable(9)), (false, vec![at(1)]));
 }
+
+#[test]
+fn an_acquitted_event_without_a_recorded_failure_waits_for_room_as_a_new_one_does() {
+    let mut tracker = found(GroupDefinition { max_in_flight: 1, ..usual() }, 2);
+    tracker.deliver(at(1), 1, 0);
+    tracker.lose(at(1), Loss::Crash(Some([7; 16])));
+    tracker.settled(at(1), &nack(1, 0), SettleOutcome::Rejected(SettleRejection::Full), 0);
+    tracker.wake(FULL_PAUSE_MS);
+    assert_eq!(tracker.deliverable(9), [at(1)], "the suspect is in flight");
+    tracker.acquit([7; 16]);
+    tracker.deliver(at(2), 2, 0);
+    assert_eq!(tracker.deliverable(9), []);
+}

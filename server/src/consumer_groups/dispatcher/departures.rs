@@ -22,9 +22,8 @@ pub(super) struct Origin {
 }
 
 impl Dispatcher {
-    pub(super) fn join(&mut self, id: ConsumerId, mut consumer: Consumer) {
+    pub(super) fn join(&mut self, id: ConsumerId, worker_id: Option<WorkerId>, mut consumer: Consumer) {
         consumer.credit = consumer.credit.min(CREDIT_MAX);
-        let worker_id = consumer.worker_id;
         let earlier_streams = self.streams_of(worker_id);
         self.consumers.insert(id, consumer);
         self.origins.insert(id, Origin { worker_id, was_leaving: false });

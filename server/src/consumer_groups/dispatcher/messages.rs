@@ -20,8 +20,8 @@ pub(super) const CREDIT_MAX: u32 = 1_000_000;
 
 /// What consumers ask of their group.
 pub(in crate::consumer_groups) enum Message {
-    /// A consumer connects.
-    Join(ConsumerId, Consumer),
+    /// A consumer connects, perhaps as a stream of a worker.
+    Join(ConsumerId, Option<WorkerId>, Consumer),
     /// Credit for more events.
     Credit(ConsumerId, u32),
     /// A consumer's verdict on some deliveries.
@@ -41,7 +41,6 @@ pub(in crate::consumer_groups) enum Message {
 /// One consumer.
 pub(in crate::consumer_groups) struct Consumer {
     pub(in crate::consumer_groups) name: String,
-    pub(in crate::consumer_groups) worker_id: Option<WorkerId>,
     pub(in crate::consumer_groups) difference: String,
     pub(in crate::consumer_groups) node_id: u64,
     pub(in crate::consumer_groups) credit: u32,
