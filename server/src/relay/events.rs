@@ -19,7 +19,6 @@ use tidemark_proto::v1::{self, catch_up_subscribe_to_events_response::Item};
 use tidemark_state_machine::{
     Boundary, PositionReader, PositionRejection,
     command::{PositionAction, PositionCommit},
-    seeded,
 };
 use tidemark_storage::Position;
 use tokio::{sync::watch, time::Instant};
@@ -30,23 +29,18 @@ use super::{
     owner::Owner,
     requests::{is_clustered, leader_of},
     stream::{Opened, message_bytes_max, removal},
+    window::{IN_FLIGHT, Window},
 };
 use crate::{
     api::Api, config::RelayMode, convert::position_from_message, lease_holder::HeldLease,
     relay_status::RelayStatusGuard,
 };
 
-/// Messages that wait for their acknowledgement.
-const IN_FLIGHT: usize = 256;
-
 /// An acknowledgement that takes longer is lost.
 const ACK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Before that, after this long, the relay asks whether the stream has a leader that could still send it.
 const ACK_PATIENCE: Duration = Duration::from_secs(2);
-
-/// A relay of the cluster that had the stream before has stopped within this time, and what it had sent has arrived.
-const TAKE_OVER_LASTS: Duration = Duration::from_secs(3);
 
 /// A checkpoint is stored this often while there is something to store.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(1);
@@ -187,12 +181,7 @@ impl EventRelay {
         let mut events = self.api()?.subscriptions().follow(&self.boundary, end.position);
         let mut waiting = VecDeque::<v1::Event>::new();
         let mut in_flight = VecDeque::<InFlight>::new();
-        // Messages go alone until one is stored: after one that is refused, the next might have the number that fits.
-        let mut window = 1;
-        // Each replica checks the id of the previous message against its memory, which lacks it after a catch-up. So in a cluster of NATS
-        // no message names it, and they go alone for as long as another history's relay may come between them.
-        let may_chain = !is_clustered(stream.cached_info()) || seeded!(RelayChainsInCluster);
-        let alone_until = (is_contested && !may_chain).then(|| Instant::now() + TAKE_OVER_LASTS);
+        let mut window = Window::new(stream.cached_info(), is_contested);
         let mut doubt = None;
         let mut answered_at = Instant::now();
         // A replay into a purged stream waits until the duplicate window has passed.
@@ -202,11 +191,11 @@ impl EventRelay {
                 self.check_owner(&self.info(stream).await?, own).await?;
                 checked_at = Instant::now();
             }
-            while in_flight.len() < window
+            while in_flight.len() < window.size()
                 && let Some(event) = waiting.pop_front()
             {
                 let is_pipelined = !in_flight.is_empty();
-                messages.is_chained = is_pipelined && may_chain;
+                messages.is_chained = is_pipelined && window.may_chain();
                 let position = position_from_message(&event.position.unwrap_or_default());
                 messages.parted = parted.filter(|_| later.last() > Some(&position));
                 if later.contains(&position) {
@@ -233,15 +222,13 @@ impl EventRelay {
                     answered_at = Instant::now();
                     doubt = None;
                     match answer {
-                        Ok(ack) if window == 1 && !replays && was_removed(&ack, end) => {
+                        Ok(ack) if window.size() == 1 && !replays && was_removed(&ack, end) => {
                             end.sequence -= 1;
                             self.advance(end);
                         }
                         answer => {
                             self.acknowledged(message.end, answer)?;
-                            if alone_until.is_none_or(|until| until <= answered_at) {
-                                window = IN_FLIGHT;
-                            }
+                            window.note_stored();
                         }
                     }
                 }

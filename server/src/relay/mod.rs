@@ -16,6 +16,7 @@ mod requests;
 mod resume;
 mod stream;
 mod supervisor;
+mod window;
 
 pub use crate::{
     config::{MissingStream, RelayMode},
