@@ -57,12 +57,15 @@ impl PageShare {
     pub(crate) fn next_page_bytes(&mut self) -> usize {
         let wanted = PAGES_WHILE_BEHIND * self.page_bytes_max;
         if self.own.sending < wanted {
-            let sending_max = if self.sent >= PROVEN_BYTES { BUDGET_BYTES } else { NEWCOMERS_BYTES };
+            let is_proven = self.sent >= PROVEN_BYTES;
             self.replace(|own, others| {
-                let free = BUDGET_BYTES
-                    .saturating_sub(others.resting)
-                    .min(sending_max)
-                    .saturating_sub(others.sending);
+                // Idle streams give nothing back for as long as they last, so they must not slow down a long read.
+                let sending_max = if is_proven {
+                    BUDGET_BYTES
+                } else {
+                    BUDGET_BYTES.saturating_sub(others.resting).min(NEWCOMERS_BYTES)
+                };
+                let free = sending_max.saturating_sub(others.sending);
                 Usage { sending: wanted.min(free).max(own.sending + own.resting), resting: 0 }
             });
         }
@@ -120,6 +123,23 @@ mod tests {
 
         let mut reader = budget.share(PAGE);
         assert_eq!(reader.next_page_bytes(), PAGE_BYTES_MIN);
+        reader.note_page(PROVEN_BYTES);
+        assert_eq!(reader.next_page_bytes(), PAGE);
+    }
+
+    #[test]
+    fn idle_streams_leave_large_pages_to_a_stream_that_is_read() {
+        let budget = PageBudget::default();
+        let mut idle = Vec::from_iter((0..5_000).map(|_| budget.share(PAGE)));
+        for share in &mut idle {
+            let page = share.next_page_bytes();
+            share.note_page(page);
+            share.rest();
+        }
+        assert!(budget.0.lock().resting <= BUDGET_BYTES);
+
+        let mut reader = budget.share(PAGE);
+        assert!(reader.next_page_bytes() < PAGE / 4);
         reader.note_page(PROVEN_BYTES);
         assert_eq!(reader.next_page_bytes(), PAGE);
     }
