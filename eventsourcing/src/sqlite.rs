@@ -5,10 +5,10 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use parking_lot::Mutex;
 pub use rusqlite;
 use rusqlite::{Connection, ErrorCode, OptionalExtension, Transaction, TransactionBehavior};
 use tidemark_client::{ApiError, Error, v1};
+use tokio::sync::Mutex;
 
 use crate::{Batch, BoxError, DomainEvent, Projection, ProjectionError, ReadModel, projection::BEST_EFFORT};
 
@@ -21,6 +21,7 @@ type Apply<E> = dyn Fn(&Transaction<'_>, Batch<E>) -> Result<(), BoxError> + Sen
 
 /// A [`ReadModel`] on one connection, which it uses on tokio's blocking threads.
 pub struct Sqlite<E> {
+    /// A call takes it before it takes a thread, so one that is given up while it waits leaves nothing behind.
     connection: Arc<Mutex<Connection>>,
     apply: Arc<Apply<E>>,
 }
@@ -46,10 +47,10 @@ impl<E> Sqlite<E> {
         next: &str,
         change: impl FnOnce(&Transaction<'_>) -> Result<(), BoxError> + Send + 'static,
     ) -> Result<bool, BoxError> {
-        let (connection, name) = (Arc::clone(&self.connection), name.to_owned());
+        let mut connection = Arc::clone(&self.connection).lock_owned().await;
+        let name = name.to_owned();
         let (expected, next) = (expected.map(str::to_owned), next.to_owned());
         let swap = move || {
-            let mut connection = connection.lock();
             let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
             if expected.is_some() && expected != Some(load(&transaction, &name)?) {
                 return Ok(false);
@@ -73,8 +74,9 @@ impl<E: DomainEvent> ReadModel for Sqlite<E> {
     type Event = E;
 
     async fn checkpoint(&self, name: &str) -> Result<String, BoxError> {
-        let (connection, name) = (Arc::clone(&self.connection), name.to_owned());
-        Ok(tokio::task::spawn_blocking(move || load(&connection.lock(), &name)).await??)
+        let connection = Arc::clone(&self.connection).lock_owned().await;
+        let name = name.to_owned();
+        Ok(tokio::task::spawn_blocking(move || load(&connection, &name)).await??)
     }
 
     async fn advance(

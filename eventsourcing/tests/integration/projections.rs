@@ -268,3 +268,33 @@ async fn a_projection_outlasts_a_busy_database() {
     caught_up.await.unwrap().unwrap();
     assert_eq!(failure(&test).await, None);
 }
+
+#[test]
+fn waits_that_time_out_behind_a_long_transaction_keep_no_threads() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_all().max_blocking_threads(2).build().unwrap().block_on(async {
+        let file = NamedTempFile::new().unwrap();
+        let (began, mut has_begun) = tokio::sync::mpsc::unbounded_channel();
+        let ends = Arc::new(std::sync::Barrier::new(2));
+        let ends_inside = Arc::clone(&ends);
+        let slow = Sqlite::new(Connection::open(&file).unwrap(), move |_, _| {
+            began.send(())?;
+            ends_inside.wait();
+            Ok(())
+        });
+        let slow = slow.unwrap();
+        let transaction = slow.advance("seen", "", "1/1", vec![(Counted { n: 1 }, Default::default())]);
+        let waits = async {
+            has_begun.recv().await;
+            for _ in 0..3 {
+                tokio::time::timeout(Duration::from_millis(10), slow.checkpoint("seen")).await.unwrap_err();
+            }
+            let other_work = tokio::time::timeout(PATIENCE, tokio::task::spawn_blocking(|| ())).await;
+            ends.wait();
+            other_work
+        };
+        let (advanced, other_work) = tokio::join!(transaction, waits);
+        assert!(other_work.is_ok(), "no thread was left");
+        assert!(advanced.unwrap());
+    });
+}
