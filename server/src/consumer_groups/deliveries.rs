@@ -91,6 +91,8 @@ pub(super) struct DeliveryTracker {
     again: BTreeSet<Position>,
     /// To be delivered again, each by itself.
     suspects: BTreeSet<Position>,
+    /// Suspects that are with consumers.
+    on_trial: BTreeSet<(ConsumerId, Position)>,
     waiting: BTreeSet<(u64, Position)>,
     held: BTreeSet<(u64, Position)>,
     consumers: BTreeMap<ConsumerId, BTreeSet<Position>>,
@@ -124,6 +126,7 @@ impl DeliveryTracker {
             fresh: BTreeSet::new(),
             again: BTreeSet::new(),
             suspects: BTreeSet::new(),
+            on_trial: BTreeSet::new(),
             waiting: BTreeSet::new(),
             held: BTreeSet::new(),
             consumers: BTreeMap::new(),
@@ -295,7 +298,7 @@ impl DeliveryTracker {
         let until_ms = now_ms.saturating_add(self.definition.ack_timeout_ms);
         let had_company = self.add_company(consumer);
         let state = State::Held { by: consumer, until_ms };
-        self.change(position, |open| *open = Open { state, had_company, ..*open });
+        self.change(position, |open| *open = Open { state, had_company, is_extended: false, ..*open });
         self.open[&position].attempts + 1
     }
 
@@ -308,7 +311,11 @@ impl DeliveryTracker {
         now_ms: u64,
     ) -> Ruling {
         let until_ms = now_ms.saturating_add(self.definition.ack_timeout_ms);
-        self.change_held(position, attempt, consumer, State::Held { by: consumer, until_ms })
+        let ruling = self.change_held(position, attempt, consumer, State::Held { by: consumer, until_ms });
+        if ruling == Ruling::Done {
+            self.note_extension(position);
+        }
+        ruling
     }
 
     /// Takes an event back that `consumer` has not tried, and counts no attempt.
@@ -456,6 +463,7 @@ impl DeliveryTracker {
             State::Held { by, until_ms } => {
                 self.held.insert((until_ms, position));
                 self.consumers.entry(by).or_default().insert(position);
+                self.on_trial.extend(open.is_suspect.then_some((by, position)));
             }
         }
         match open.key {
@@ -484,6 +492,7 @@ impl DeliveryTracker {
             }
             State::Held { by, until_ms } => {
                 self.held.remove(&(until_ms, position));
+                self.on_trial.remove(&(by, position));
                 if let Some(events) = self.consumers.get_mut(&by) {
                     events.remove(&position);
                     if events.is_empty() {

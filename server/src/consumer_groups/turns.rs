@@ -5,6 +5,7 @@
 //! just timed out, and a consumer that hangs gets only one new event at a time, with which it can show that it is back.
 //!
 //! An event that may have crashed a consumer goes to one that has no other, and gets no other meanwhile.
+//! Except in the event's last attempt, handlers that have asked for more time do not count for that.
 
 use std::{collections::BTreeMap, ops::Bound};
 
@@ -28,7 +29,8 @@ impl Turns<'_> {
     pub(super) fn taker(&self, position: Position) -> Option<ConsumerId> {
         let examiner = self.examiner();
         if self.tracker.is_suspect(position) {
-            return examiner.filter(|id| self.tracker.held_by(*id) == 0 && self.consumers[id].can_take());
+            return examiner
+                .filter(|id| self.tracker.is_clear_for(*id, position) && self.consumers[id].can_take());
         }
         let is_free = |id: ConsumerId| Some(id) != examiner && !self.tracker.tries_suspect(id);
         let later = self.consumers.range((Bound::Excluded(self.last_served), Bound::Unbounded));

@@ -109,6 +109,29 @@ async fn only_the_event_that_crashes_its_consumer_is_parked() {
     }
 }
 
+/// After another worker's crash, the whole group stood still for as long as one handler ran.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_handler_holds_up_neither_a_suspect_nor_later_events() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, v1::GroupDefinition { ack_timeout_ms: HOUR_MS, ..billing() }).await;
+    save(&client, [0]).await;
+    let mut crashing = Consumer::of_billing(&mut groups, 1).await;
+    crashing.delivery().await.unwrap();
+    let mut surviving = Consumer::of_billing(&mut groups, 9).await;
+    save(&client, [1]).await;
+    let long = surviving.delivery().await.unwrap();
+    drop(crashing);
+    until_consumers(&groups, 1).await;
+
+    let more_time = || settle_request::Verdict::Extend(v1::Extend {});
+    surviving.settle(&[long], more_time()).await.unwrap();
+    let suspect = soon(&mut surviving).await;
+    assert_eq!((number(&suspect), suspect.attempt), (0, 2));
+    surviving.settle(&[suspect], more_time()).await.unwrap();
+    save(&client, [2]).await;
+    assert_eq!(number(&soon(&mut surviving).await), 2);
+}
+
 /// A reset connection made suspects of all events, so that a long handler held up all others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_events_of_a_worker_that_comes_back_are_no_suspects() {

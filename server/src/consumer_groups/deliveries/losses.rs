@@ -40,7 +40,7 @@ impl DeliveryTracker {
         let open = self.open.get(&position)?;
         let attempt = open.attempts + 1;
         let blames_all = seeded!(CrashBlamesAll);
-        let is_excused = open.had_company && attempt >= self.definition.max_attempts && !blames_all;
+        let is_excused = open.had_company && self.is_at_last_attempt(position) && !blames_all;
         self.change(position, |open| {
             open.is_suspect |= (is_excused || loss != Loss::Timeout) && !blames_all;
             match loss {
@@ -112,9 +112,27 @@ impl DeliveryTracker {
 
     /// Whether `consumer` has such an event, and so gets no other.
     pub(in crate::consumer_groups) fn tries_suspect(&self, consumer: ConsumerId) -> bool {
-        self.consumers
-            .get(&consumer)
-            .and_then(|events| events.first())
-            .is_some_and(|first| self.is_suspect(*first))
+        self.on_trial.range((consumer, Position::START)..).next().is_some_and(|(by, _)| *by == consumer)
+    }
+
+    /// Whether `consumer` is as good as idle for the suspect at `position`. A handler may run for hours, and the group would stand still
+    /// meanwhile. So only a last attempt, which can park the event, waits for handlers that have asked for more time.
+    pub(in crate::consumer_groups) fn is_clear_for(&self, consumer: ConsumerId, position: Position) -> bool {
+        let Some(held) = self.consumers.get(&consumer) else { return true };
+        let is_extended = |event| self.open.get(event).is_some_and(|open| open.is_extended);
+        !self.is_at_last_attempt(position) && !self.tries_suspect(consumer) && held.iter().all(is_extended)
+    }
+
+    /// For the same reason, a suspect that needs more time keeps its consumer to itself only in its last attempt.
+    pub(super) fn note_extension(&mut self, position: Position) {
+        let is_at_last_attempt = self.is_at_last_attempt(position);
+        self.change(position, |open| {
+            open.is_extended = true;
+            open.is_suspect &= is_at_last_attempt;
+        });
+    }
+
+    fn is_at_last_attempt(&self, position: Position) -> bool {
+        self.open.get(&position).is_some_and(|open| open.attempts + 1 >= self.definition.max_attempts)
     }
 }

@@ -33,6 +33,8 @@ pub(super) struct Open {
     pub(super) is_doubted: bool,
     /// During its latest delivery, its consumer had another event too.
     pub(super) had_company: bool,
+    /// During its latest delivery, its consumer has asked for more time.
+    pub(super) is_extended: bool,
     /// It may have ended or hung a consumer, and is delivered alone until one gives a verdict on it.
     pub(super) is_suspect: bool,
     /// The worker whose stream had it when that ended.
@@ -51,6 +53,7 @@ impl Open {
             check_at_ms: None,
             is_doubted: false,
             had_company: false,
+            is_extended: false,
             is_suspect: false,
             lost_by: None,
         }

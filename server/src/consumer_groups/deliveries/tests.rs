@@ -406,3 +406,23 @@ fn an_acquitted_event_without_a_recorded_failure_waits_for_room_as_a_new_one_doe
     tracker.deliver(at(2), 2, 0);
     assert_eq!(tracker.deliverable(9), []);
 }
+
+#[test]
+fn only_the_last_attempt_of_a_suspect_waits_for_long_handlers_and_holds_others_up() {
+    for (max_attempts, is_last) in [(3, false), (2, true)] {
+        let mut tracker = found(GroupDefinition { max_attempts, ..usual() }, 2);
+        tracker.deliver(at(1), 1, 0);
+        tracker.deliver(at(2), 2, 0);
+        tracker.leave(2);
+        tracker.settled(at(2), &nack(1, 0), SettleOutcome::Done, 0);
+        tracker.wake(0);
+        assert!(!tracker.is_clear_for(1, at(2)), "a short handler is waited for");
+        tracker.extend(at(1), 1, 1, 0);
+        assert_eq!(tracker.is_clear_for(1, at(2)), !is_last);
+
+        tracker.deliver(at(2), 3, 0);
+        assert!(tracker.tries_suspect(3) && !tracker.tries_suspect(1));
+        tracker.extend(at(2), 2, 3, 0);
+        assert_eq!(tracker.tries_suspect(3), is_last);
+    }
+}
