@@ -260,7 +260,7 @@ fn distant_members_describe_the_cluster_in_time_although_one_is_silent() {
         for asked in [leader, follower] {
             let began = Instant::now();
             let info = node(cluster, asked).api.cluster_info_by(began + SECOND * 8 / 10).await;
-            assert!(began.elapsed() < SECOND * 9 / 10, "node {asked} took {:?}", began.elapsed());
+            assert!(began.elapsed() < SECOND * 7 / 10, "node {asked} took {:?}", began.elapsed());
             assert_eq!(info.members.iter().filter(|member| member.reachable).count(), 2);
         }
         node(cluster, silent).executor.resume();

@@ -158,7 +158,8 @@ impl Api {
     /// Hands leadership to `wanted`, or for 0 to the voter that can lead soonest, and returns its id.
     async fn hand_over(&self, wanted: u64, deadline: Instant) -> Result<u64, ApiError> {
         // The members are asked, because a response to a heartbeat can wait for the very disk that it would report.
-        let asked = tokio::time::timeout((deadline - Instant::now()) / 3, Box::pin(self.cluster_info()));
+        let answers_by = Instant::now() + (deadline - Instant::now()) / 3;
+        let asked = tokio::time::timeout_at(answers_by, Box::pin(self.cluster_info_by(answers_by)));
         let members = asked.await.unwrap_or_default().members;
         let is_healthy = |id| {
             members

@@ -188,11 +188,11 @@ impl Api {
 
     /// Every member, asked now.
     pub async fn cluster_info(&self) -> v1::GetClusterInfoResponse {
-        self.cluster_info_by(Instant::now() + DISTANT_DESCRIBE_TIMEOUT).await
+        self.cluster_info_by(Instant::now() + 2 * DISTANT_DESCRIBE_TIMEOUT).await
     }
 
-    /// The same, but distant members get no more time than is left until `deadline`. A client that looks for the leader waits for only a
-    /// second, and would take this node for dead.
+    /// The same, but members get only three quarters of the time until `deadline`, since the caller may be far away too. A client that
+    /// looks for the leader waits for only a second, and would take this node for dead.
     pub async fn cluster_info_by(&self, deadline: Instant) -> v1::GetClusterInfoResponse {
         let status = self.raft.status();
         let identity = self.raft.identity();
@@ -263,11 +263,8 @@ impl Api {
         }
         let (peer, asked) = (self.raft.peer(member), self.raft.contacts().ask());
         let left = deadline.saturating_duration_since(Instant::now());
-        let timeout = self
-            .raft
-            .patience_with(member.node_id)
-            .min(left)
-            .clamp(DESCRIBE_TIMEOUT, DISTANT_DESCRIBE_TIMEOUT);
+        let usual = self.raft.patience_with(member.node_id).clamp(DESCRIBE_TIMEOUT, DISTANT_DESCRIBE_TIMEOUT);
+        let timeout = usual.min(left * 3 / 4);
         let answer = tokio::time::timeout(timeout, peer.describe(peer::DescribeRequest::default())).await;
         let described = answer.unwrap_or(Err(PeerError::TimedOut))?;
         self.raft.contacts().learn_clock(member.node_id, asked, described.wall_clock_ms);
