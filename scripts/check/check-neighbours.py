@@ -30,6 +30,8 @@ PARTS = {"relay": relay.play, "order": order.play, "crashes": crashes.play, "rea
 # The part that provokes each, and the judge that must catch it.
 SEEDED_FAULTS = {
     "relay-chains-in-cluster": ("relay", "replicas"),
+    "relay-awaits-dead-leader": ("relay", "relay"),
+    "relay-keeps-error": ("relay", "status"),
     "cut-off-counts-as-left": ("order", "order"),
     "crash-blames-all": ("crashes", "parking"),
     "cursor-ahead": ("read-model", "read model"),
@@ -125,7 +127,7 @@ def main() -> None:
     parser.add_argument(
         "--seeded-faults",
         action="store_true",
-        help="passes if each part catches a seeded fault; needs a build with the feature seeded-faults",
+        help="passes if each judge catches a seeded fault; needs a build with the feature seeded-faults",
     )
     options = parser.parse_args()
     if "relay" in options.only:

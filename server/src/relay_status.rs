@@ -10,6 +10,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tidemark_proto::v1;
+use tidemark_state_machine::seeded;
 use tidemark_storage::Position;
 
 use crate::config::RelayMode;
@@ -88,6 +89,14 @@ impl RelayStates {
     }
 }
 
+impl State {
+    fn forget_error(&mut self) {
+        if !seeded!(RelayKeepsError) {
+            self.last_error.clear();
+        }
+    }
+}
+
 /// A relay that is shown.
 pub(crate) struct RelayStatusGuard {
     states: Arc<RelayStates>,
@@ -115,7 +124,7 @@ impl RelayStatusGuard {
 
     /// Nothing is left to publish, so whatever was in the way is solved.
     pub(crate) fn recovered(&self) {
-        self.change(|shown| shown.last_error.clear());
+        self.change(State::forget_error);
     }
 
     /// The stream has everything up to `position`.
@@ -129,7 +138,7 @@ impl RelayStatusGuard {
             shown.state = v1::RelayState::Running;
             shown.position = position.or(shown.position);
             shown.published += 1;
-            shown.last_error.clear();
+            shown.forget_error();
         });
     }
 }

@@ -276,6 +276,10 @@ mod planted {
         CrashBlamesAll,
         /// A relay names the id of the previous message in a cluster of NATS too.
         RelayChainsInCluster,
+        /// A relay waits for the acknowledgements of a stream's leader that has failed.
+        RelayAwaitsDeadLeader,
+        /// A relay goes on showing a problem that is solved.
+        RelayKeepsError,
         /// A node serves although it cannot read the records after its cluster's last one.
         ServesInDoubt,
         /// A promotion does not check that its standbys can start.
@@ -292,7 +296,7 @@ mod planted {
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 126] = [
+        pub const ALL: [(&'static str, Self); 128] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -413,6 +417,8 @@ mod planted {
             ("cut-off-counts-as-left", Self::CutOffCountsAsLeft),
             ("crash-blames-all", Self::CrashBlamesAll),
             ("relay-chains-in-cluster", Self::RelayChainsInCluster),
+            ("relay-awaits-dead-leader", Self::RelayAwaitsDeadLeader),
+            ("relay-keeps-error", Self::RelayKeepsError),
             ("serves-in-doubt", Self::ServesInDoubt),
             ("promotes-unchecked", Self::PromotesUnchecked),
             ("take-over-ignores-erasures", Self::TakeOverIgnoresErasures),

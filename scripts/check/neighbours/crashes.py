@@ -39,6 +39,10 @@ def play(round_: Round) -> str:
             if crashes > ATTEMPTS + 1:
                 raise Violation("parking", f"the event {fatal} is not parked after {crashes} crashes")
     judge(round_, fatal, writes)
+    if crashes < ATTEMPTS:
+        raise Violation("parking", f"the event {fatal} is parked after {crashes} crashes, but has {ATTEMPTS} attempts")
+    if not _is_drained(round_):
+        raise Violation("parking", "every event is handled or parked, but the group still has a backlog")
     kind = "an ordered" if is_ordered else "an unordered"
     return f"after {crashes} crashes in {kind} group, only the fatal event of {EVENTS} is parked"
 
@@ -52,13 +56,14 @@ def _worker_crashes(round_: Round, proxy: Proxy, fatal: int, writes: list[Write]
         else:
             after(HANDLER_SECONDS, partial(call.driver.finish, call))
 
-    def is_drained() -> bool:
-        return bool(round_.json("group", "show", BOUNDARY, GROUP)["backlog"] == 0)
-
     with closing(Driver(round_, "crashing-worker", handle, writes)) as driver:
         driver.work(proxy, BOUNDARY, GROUP, concurrency=CONCURRENCY)
-        comes_true(lambda: driver.is_killed() or is_drained(), every=1)
+        comes_true(lambda: driver.is_killed() or _is_drained(round_), every=1)
         return driver.is_killed()
+
+
+def _is_drained(round_: Round) -> bool:
+    return bool(round_.json("group", "show", BOUNDARY, GROUP)["backlog"] == 0)
 
 
 def judge(round_: Round, fatal: int, writes: list[Write]) -> None:

@@ -125,10 +125,13 @@ def play(round_: Round) -> str:
         def is_drained() -> bool:
             return quick.is_killed() or round_.json("group", "show", BOUNDARY, GROUP)["backlog"] == 0
 
-        # If it never is, the judge names what is missing.
-        comes_true(is_drained, every=1)
+        has_drained = comes_true(is_drained, every=1)
     (round_.directory / "writes.log").write_text("".join(f"{write}\n" for write in writes))
-    return judge(story.appended, writes)
+    # The judge comes first, because it names what is missing.
+    summary = judge(story.appended, writes)
+    if not has_drained:
+        raise Violation("order", "every event is written, but the group still has a backlog")
+    return summary
 
 
 def judge(appended: Counter[str], writes: list[Write]) -> str:

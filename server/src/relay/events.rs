@@ -19,6 +19,7 @@ use tidemark_proto::v1::{self, catch_up_subscribe_to_events_response::Item};
 use tidemark_state_machine::{
     Boundary, PositionReader, PositionRejection,
     command::{PositionAction, PositionCommit},
+    seeded,
 };
 use tidemark_storage::Position;
 use tokio::{sync::watch, time::Instant};
@@ -29,7 +30,7 @@ use super::{
     owner::Owner,
     requests::{is_clustered, leader_of},
     stream::{Opened, message_bytes_max, removal},
-    window::{IN_FLIGHT, Window},
+    window::{IN_FLIGHT, TAKE_OVER_LASTS, Window},
 };
 use crate::{
     api::Api, config::RelayMode, convert::position_from_message, lease_holder::HeldLease,
@@ -64,6 +65,7 @@ pub(super) async fn run(shared: Arc<Shared>, boundary: Arc<Boundary>, held: Held
         shown,
         reached,
         end: Mutex::default(),
+        contested_until: Mutex::default(),
     };
     tokio::join!(relay.publish_all(), relay.keep_checkpoint());
 }
@@ -79,6 +81,8 @@ pub(super) struct EventRelay {
     reached: watch::Sender<Position>,
     /// The end of the stream at the last acknowledgement.
     end: Mutex<Option<End>>,
+    /// The end of the latest take-over. Once this relay has stored a message, the stream no longer shows that there was one.
+    contested_until: Mutex<Option<Instant>>,
 }
 
 /// A message that waits for its acknowledgement.
@@ -150,6 +154,9 @@ impl EventRelay {
             let known = *self.end.lock();
             let opened = self.open_stream(&context, known).await?;
             let end = opened.end;
+            if opened.is_contested {
+                *self.contested_until.lock() = Some(Instant::now() + TAKE_OVER_LASTS);
+            }
             // A leader that was just replaced may describe too early an end. Only an acknowledgement proves that messages were lost.
             *self.end.lock() = known.map(|known| if end.sequence < known.sequence { known } else { end });
             self.reached.send_if_modified(|reached| std::mem::replace(reached, end.position) != end.position);
@@ -167,7 +174,7 @@ impl EventRelay {
     async fn publish_after(
         &self,
         context: &jetstream::Context,
-        Opened { stream, own, mut end, later, parted, is_contested }: Opened,
+        Opened { stream, own, mut end, later, parted, .. }: Opened,
     ) -> Result<std::convert::Infallible, Stop> {
         let (stream, mut checked_at) = (&stream, Instant::now());
         let mut messages = Messages {
@@ -181,7 +188,7 @@ impl EventRelay {
         let mut events = self.api()?.subscriptions().follow(&self.boundary, end.position);
         let mut waiting = VecDeque::<v1::Event>::new();
         let mut in_flight = VecDeque::<InFlight>::new();
-        let mut window = Window::new(stream.cached_info(), is_contested);
+        let mut window = Window::new(stream.cached_info(), *self.contested_until.lock());
         let mut doubt = None;
         let mut answered_at = Instant::now();
         // A replay into a purged stream waits until the duplicate window has passed.
@@ -250,7 +257,7 @@ impl EventRelay {
     /// Ends if an acknowledgement that has been awaited `since` is overdue, and the stream's leader has changed or been away. A leader that
     /// is only slow gets all of `ACK_TIMEOUT`. The question travels behind the messages, so on a slow link their acknowledgements come first.
     async fn unanswered(&self, stream: &Stream, since: Instant) -> Stop {
-        if !is_clustered(stream.cached_info()) {
+        if !is_clustered(stream.cached_info()) || seeded!(RelayAwaitsDeadLeader) {
             return std::future::pending().await;
         }
         let mut asked_at = since;

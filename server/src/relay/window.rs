@@ -12,7 +12,7 @@ use super::requests::is_clustered;
 pub(super) const IN_FLIGHT: usize = 256;
 
 /// A relay of the cluster that had the stream before has stopped within this time, and what it had sent has arrived.
-const TAKE_OVER_LASTS: Duration = Duration::from_secs(3);
+pub(super) const TAKE_OVER_LASTS: Duration = Duration::from_secs(3);
 
 /// Messages go alone until one is stored: after one that is refused, the next might have the number that fits.
 pub(super) struct Window {
@@ -23,10 +23,10 @@ pub(super) struct Window {
 }
 
 impl Window {
-    /// For a stream that has just been opened. It `is_contested` if another history's relay may still publish to it.
-    pub(super) fn new(info: &Info, is_contested: bool) -> Self {
+    /// For a stream that has just been opened. Another history's relay may publish to it until `contested_until`.
+    pub(super) fn new(info: &Info, contested_until: Option<Instant>) -> Self {
         let may_chain = !is_clustered(info) || seeded!(RelayChainsInCluster);
-        let alone_until = (is_contested && !may_chain).then(|| Instant::now() + TAKE_OVER_LASTS);
+        let alone_until = contested_until.filter(|_| !may_chain);
         Self { size: 1, may_chain, alone_until }
     }
 
