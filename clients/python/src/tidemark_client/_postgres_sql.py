@@ -91,6 +91,11 @@ def is_idle(connection: AnyConnection) -> bool:
     return connection.pgconn.transaction_status == TransactionStatus.IDLE
 
 
+def forget_transaction_blocks(connection: AnyConnection) -> None:
+    """psycopg may still count a block whose start or end was interrupted. It then refuses to roll back, for good."""
+    connection._num_transactions = 0
+
+
 def decoded(rows: list[tuple[Any, ...]]) -> list[Row]:
     """With the encoding SQL_ASCII, psycopg gives texts as bytes."""
     return [[value.decode() if isinstance(value, bytes) else value for value in row] for row in rows]

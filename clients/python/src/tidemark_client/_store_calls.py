@@ -3,18 +3,18 @@
 import asyncio
 import concurrent.futures
 import sqlite3
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future
 from contextvars import copy_context
 from threading import TIMEOUT_MAX, Semaphore, Thread
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from tidemark_client._tasks import may_be_abandoned
 
 T = TypeVar("T")
 
 # The event loop alone would not keep a task alive until it has wound up.
-_reading: set[asyncio.Task[str]] = set()
+_running: set[asyncio.Task[Any]] = set()
 
 
 def in_thread(call: Callable[[], T], room: Semaphore, seconds: float) -> Future[T]:
@@ -52,11 +52,28 @@ async def async_read_within(read: Callable[[], Awaitable[str]], seconds: float) 
     async def run() -> str:
         return await read()
 
-    task = may_be_abandoned(asyncio.create_task(run(), name="tidemark-store"))
-    _reading.add(task)
-    task.add_done_callback(_reading.discard)
+    task = _in_task(run())
     try:
         done, _ = await asyncio.wait([task], timeout=seconds)
         return task.result() if done else None
     finally:
         task.cancel()
+
+
+async def cancelled_at_most_once(call: Coroutine[Any, Any, T]) -> T:
+    """Passes the first cancellation on and waits for the call to wind up. A second one ends only that wait."""
+    task = _in_task(call)
+    try:
+        await asyncio.wait([task])
+    except asyncio.CancelledError:
+        task.cancel()
+        await asyncio.wait([task])
+        raise
+    return task.result()
+
+
+def _in_task(call: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    task = may_be_abandoned(asyncio.create_task(call, name="tidemark-store"))
+    _running.add(task)
+    task.add_done_callback(_running.discard)
+    return task

@@ -2,7 +2,7 @@
 
 import asyncio
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from contextlib import (
     AbstractAsyncContextManager,
     AbstractContextManager,
@@ -16,13 +16,16 @@ from typing import Any, Generic, Protocol, TypeVar
 import psycopg
 from psycopg import AsyncConnection, Connection
 from psycopg.errors import LockNotAvailable
+from psycopg.pq import TransactionStatus
 from psycopg.rows import tuple_row
 
 from tidemark_client import _postgres_sql as sql
 from tidemark_client._store import causes
+from tidemark_client._store_calls import cancelled_at_most_once
 
 __all__ = ["AsyncPostgresStore", "PostgresStore"]
 
+_T = TypeVar("_T")
 _C = TypeVar("_C", bound=sql.AnyConnection)
 
 # A store that connects by a function reads checkpoints on so many connections, however many requests wait.
@@ -48,8 +51,9 @@ class _Store(Generic[_C]):
 
     def __init__(self, given: _C | None) -> None:
         self._given = given
-        # The connections between two calls, unless a pool has them.
-        self._idle: list[_C] = [] if given is None else [given]
+        self._is_given_replaced = False
+        # The store's own connections between two calls.
+        self._idle: list[_C] = []
         self._guard = threading.Lock()
         self._times_closed = 0
 
@@ -63,39 +67,48 @@ class _Store(Generic[_C]):
 
     def _is_spoiled(self, db: _C, error: BaseException | None) -> bool:
         """After a transient error, a new connection may do better: the old one may lead to a demoted primary."""
-        was_interrupted = error is not None and not isinstance(error, Exception)
-        if db.broken or (was_interrupted and not sql.is_idle(db)):
+        if db.broken:
             return True
-        # A copy may lack settings of the application's connection, so a mere conflict does not cost it that.
-        if db is self._given and any(map(sql.is_conflict, causes(error))):
+        was_interrupted = error is not None and not isinstance(error, Exception)
+        # A copy may lack settings of the application's connection, so an interruption or a conflict does not cost that.
+        if db is self._given and (was_interrupted or any(map(sql.is_conflict, causes(error)))):
             return False
+        if was_interrupted:
+            return not sql.is_idle(db)
         return any(map(self.is_transient, causes(error)))
 
     def _take_idle(self) -> _C | None:
+        if self._given is not None:
+            # The application may have broken its connection between two calls.
+            if self._given.broken:
+                self._replace_given()
+            if not self._is_given_replaced:
+                return self._given
         with self._guard:
-            db = self._idle.pop() if self._idle else None
-        # The application may have broken its connection between two calls.
-        is_lost = db is not None and db.broken and self._recipe is not None
-        return None if is_lost else db
+            return self._idle.pop() if self._idle else None
+
+    def _replace_given(self) -> None:
+        """Without a recipe there can be no copy, so the store stays with what it has."""
+        self._is_given_replaced = self._recipe is not None
 
     def _put_back(self, db: _C, error: BaseException | None, times_closed: int) -> list[_C]:
         """Keeps the connection for the next call, or returns it to be closed. The application's is never closed."""
         is_spoiled = self._is_spoiled(db, error)
+        if db is self._given:
+            if is_spoiled:
+                self._replace_given()
+            return []
         with self._guard:
-            if db is self._given:
-                is_kept = not is_spoiled or self._recipe is None
-            else:
-                is_kept = not is_spoiled and times_closed == self._times_closed
+            is_kept = not is_spoiled and times_closed == self._times_closed
             if is_kept:
                 self._idle.append(db)
-        return [] if is_kept or db is self._given else [db]
+        return [] if is_kept else [db]
 
     def _take_all_own(self) -> list[_C]:
         """The idle connections to close. `_put_back` returns those that are in use now."""
         with self._guard:
             self._times_closed += 1
-            own = [db for db in self._idle if db is not self._given]
-            self._idle = [db for db in self._idle if db is self._given]
+            own, self._idle = self._idle, []
         return own
 
     @contextmanager
@@ -119,6 +132,9 @@ class PostgresStore(_Store[Connection[Any]]):
     After a transient error other than a conflict between transactions, the store makes another with the same
     parameters, adapters and session settings. It cannot see settings of your own, such as `app.tenant`, nor the other
     hosts of a list: for those, give a function. So the function of the projection must use the connection that it gets.
+
+    A call that is cancelled or interrupted rolls back, and the store goes on with your connection. That is lost only if
+    psycopg closes it: when the server does not respond to the cancellation for seconds, or at a second Ctrl-C.
 
     If the checkpoint is locked by a batch whose client has been silent for 10 s, the active instance ends that session.
     """
@@ -173,13 +189,21 @@ class PostgresStore(_Store[Connection[Any]]):
     def _connected(self, turn: AbstractContextManager[object]) -> Iterator[Connection[Any]]:
         with self._borrowed(turn) as db:
             sql.check_idle(db)
-            if not self._has_table:
-                with db.transaction():
-                    _rows(db, sql.CREATE)
-                    if db is self._given:
-                        self._recipe = sql.recipe_of(db, _rows(db, sql.SETTINGS))
-                self._has_table = True
-            yield db
+            try:
+                if not self._has_table:
+                    self._prepare(db)
+                yield db
+            except BaseException:
+                if db is self._given:
+                    _roll_back(db)
+                raise
+
+    def _prepare(self, db: Connection[Any]) -> None:
+        with db.transaction():
+            _rows(db, sql.CREATE)
+            if db is self._given:
+                self._recipe = sql.recipe_of(db, _rows(db, sql.SETTINGS))
+        self._has_table = True
 
     @contextmanager
     def _borrowed(self, turn: AbstractContextManager[object]) -> Iterator[Connection[Any]]:
@@ -231,13 +255,30 @@ class AsyncPostgresStore(_Store[AsyncConnection[Any]]):
 
     async def checkpoint(self, name: str) -> str:
         """See `tidemark_client.Store.checkpoint`."""
-        async with self._connected(self._read_turn) as db, db.transaction():
-            return next((str(row[0]) for row in await _async_rows(db, sql.LOAD, name)), "")
+        return await self._sparing_given(self._checkpoint(name))
 
     async def advance(
         self, name: str, expected: str | None, new: str, change: Callable[[AsyncConnection[Any]], Awaitable[object]]
     ) -> bool:
         """See `tidemark_client.Store.advance`."""
+        return await self._sparing_given(self._advance(name, expected, new, change))
+
+    async def close(self) -> None:
+        """See `PostgresStore.close`."""
+        for db in self._take_all_own():
+            await db.close()
+
+    async def _sparing_given(self, call: Coroutine[Any, Any, _T]) -> _T:
+        """psycopg closes a connection if it is cancelled again while it winds a statement up."""
+        return await (call if self._given is None else cancelled_at_most_once(call))
+
+    async def _checkpoint(self, name: str) -> str:
+        async with self._connected(self._read_turn) as db, db.transaction():
+            return next((str(row[0]) for row in await _async_rows(db, sql.LOAD, name)), "")
+
+    async def _advance(
+        self, name: str, expected: str | None, new: str, change: Callable[[AsyncConnection[Any]], Awaitable[object]]
+    ) -> bool:
         async with self._connected(self._write_turn) as db:
             stored = None
             try:
@@ -254,11 +295,6 @@ class AsyncPostgresStore(_Store[AsyncConnection[Any]]):
                 raise
             return is_ours
 
-    async def close(self) -> None:
-        """See `PostgresStore.close`."""
-        for db in self._take_all_own():
-            await db.close()
-
     async def _release(self, db: AsyncConnection[Any], name: str) -> None:
         try:
             async with db.transaction():
@@ -272,13 +308,21 @@ class AsyncPostgresStore(_Store[AsyncConnection[Any]]):
     async def _connected(self, turn: AbstractAsyncContextManager[object]) -> AsyncIterator[AsyncConnection[Any]]:
         async with self._borrowed(turn) as db:
             sql.check_idle(db)
-            if not self._has_table:
-                async with db.transaction():
-                    await _async_rows(db, sql.CREATE)
-                    if db is self._given:
-                        self._recipe = sql.recipe_of(db, await _async_rows(db, sql.SETTINGS))
-                self._has_table = True
-            yield db
+            try:
+                if not self._has_table:
+                    await self._prepare(db)
+                yield db
+            except BaseException:
+                if db is self._given:
+                    await _async_roll_back(db)
+                raise
+
+    async def _prepare(self, db: AsyncConnection[Any]) -> None:
+        async with db.transaction():
+            await _async_rows(db, sql.CREATE)
+            if db is self._given:
+                self._recipe = sql.recipe_of(db, await _async_rows(db, sql.SETTINGS))
+        self._has_table = True
 
     @asynccontextmanager
     async def _borrowed(self, turn: AbstractAsyncContextManager[object]) -> AsyncIterator[AsyncConnection[Any]]:
@@ -327,6 +371,23 @@ async def _async_connect(kind: type[AsyncConnection[Any]], attempts: list[dict[s
         with suppress(psycopg.OperationalError):
             return await kind.connect(**parameters)
     return await kind.connect(**attempts[-1])
+
+
+def _roll_back(db: Connection[Any]) -> None:
+    """Ends the transaction that stays open if an interruption hits its BEGIN, COMMIT or ROLLBACK."""
+    sql.forget_transaction_blocks(db)
+    # It fails if the connection is lost, which must not hide the interruption.
+    with suppress(psycopg.Error):
+        if db.pgconn.transaction_status == TransactionStatus.ACTIVE:
+            # Ctrl-C can strike inside psycopg, which then leaves a result unread. This call of libpq discards that.
+            db.pgconn.exec_(b"")
+        db.rollback()
+
+
+async def _async_roll_back(db: AsyncConnection[Any]) -> None:
+    sql.forget_transaction_blocks(db)
+    with suppress(psycopg.Error):
+        await db.rollback()
 
 
 def _rows(db: Connection[Any], statement: str, *values: object) -> list[sql.Row]:
