@@ -7,6 +7,7 @@ import { backoff, now, sleep } from "./waiting.js";
 /** SQLITE_BUSY and SQLITE_LOCKED. */
 const LOCK_CODES = [5, 6];
 const LOCK_POLL_MAX_MS = 20;
+const COMMIT_WAIT_MAX_MS = 100;
 
 /** What `node:sqlite` and better-sqlite3 have in common. */
 export interface SqliteDatabase {
@@ -14,7 +15,11 @@ export interface SqliteDatabase {
   prepare(sql: string): { get(...values: string[]): unknown; run(...values: string[]): unknown };
 }
 
-/** A {@link Store} on a connection that nothing else uses while the projection runs. It sets a busy timeout if there is none. */
+/**
+ * A {@link Store} on a connection that nothing else uses while the projection runs. It sets a busy timeout if there is none.
+ *
+ * Unless the file is in WAL mode, readers keep a batch from committing. After 100 ms it is rolled back, and tried again later.
+ */
 export function sqliteStore<Db extends SqliteDatabase>(db: Db): Store<Db> {
   if (!busyTimeoutMs(db)) db.exec("PRAGMA busy_timeout = 5000");
   db.exec("CREATE TABLE IF NOT EXISTS tidemark_checkpoints (name TEXT PRIMARY KEY, checkpoint TEXT NOT NULL)");
@@ -32,8 +37,9 @@ export function sqliteStore<Db extends SqliteDatabase>(db: Db): Store<Db> {
       if (!succeeds(db, "RELEASE tidemark")) {
         throw new ProjectionError("the projection has ended its transaction: do not commit, and reset the projection");
       }
+      // No pause from here on: `checkpoint` reads on the same connection, and would see the row before it is committed.
       if (isOurs) replace.run(name, next);
-      db.exec("COMMIT");
+      commit(db);
       return isOurs;
     } catch (error) {
       // After some errors SQLite has already rolled back.
@@ -77,6 +83,20 @@ async function whenUnlocked<T, R>(
     }
     if (done) return proceed(done.result);
     await sleep(backoff(attempts, 1, LOCK_POLL_MAX_MS));
+  }
+}
+
+/**
+ * Waits only briefly for readers, because that blocks the thread. It cannot poll as `whenUnlocked` does: a COMMIT that
+ * has failed keeps new readers out. One in this thread would block it for its whole busy timeout, and then fail.
+ */
+function commit(db: SqliteDatabase): void {
+  const timeoutMs = busyTimeoutMs(db);
+  db.exec(`PRAGMA busy_timeout = ${Math.min(timeoutMs, COMMIT_WAIT_MAX_MS)}`);
+  try {
+    db.exec("COMMIT");
+  } finally {
+    db.exec(`PRAGMA busy_timeout = ${timeoutMs}`);
   }
 }
 

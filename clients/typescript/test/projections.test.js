@@ -116,3 +116,39 @@ test("a locked file blocks neither the thread nor the deadline of wait", async (
   assert.ok(store.isTransient(await thrownBy(store.checkpoint("seen"))));
   other.exec("ROLLBACK");
 });
+
+test("a reader that keeps a batch from committing holds up neither wait nor other readers", async (t) => {
+  const log = await fixture(t);
+  const directory = mkdtempSync(join(tmpdir(), "tidemark-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const open = (timeout) => new DatabaseSync(join(directory, "db"), { timeout });
+  const busyTimeoutMs = 20_000;
+  const [own, reader, impatient] = [open(busyTimeoutMs), open(0), open(0)];
+  const { project, rows, store } = readModel(own);
+  warningsOf(t);
+  await log.given(counted(1));
+  let attempts = 0;
+  const seen = project(log, async (db, batch) => {
+    insert("a")(db, batch);
+    assert.equal(await store.checkpoint("seen"), "");
+    attempts++;
+  });
+
+  reader.exec("BEGIN; SELECT * FROM seen");
+  const start = performance.now();
+  const stop = new AbortController();
+  t.after(() => stop.abort());
+  const running = seen.run(stop);
+  await until(() => attempts > 0);
+  await timeoutOf(seen, 100);
+  assert.ok(performance.now() - start < busyTimeoutMs, "the commit has blocked the thread");
+  assert.equal(await store.checkpoint("seen"), "");
+  assert.equal(impatient.prepare("SELECT count(*) AS n FROM seen").get().n, 0);
+
+  reader.exec("ROLLBACK");
+  await seen.wait();
+  stop.abort();
+  await running;
+  assert.equal(rows(), "a1");
+  assert.equal(own.prepare("PRAGMA busy_timeout").get().timeout, busyTimeoutMs);
+});
