@@ -34,6 +34,10 @@ def timed(cluster: Cluster, *words: str) -> float:
     return time.monotonic() - began
 
 
+def catch_up(cluster: Cluster, events: int) -> float:
+    return timed(cluster, "subscribe", "bench", "--all", f"--limit={events}")
+
+
 def consume(cluster: Cluster, events: int) -> float:
     group = f"g{time.monotonic_ns()}"
     cluster.program.output("group", "create", "bench", group, "--all")
@@ -61,7 +65,7 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         cluster.fill(options.events)
         cluster.program.output("boundary", "create", "live")
         ways = {
-            "a subscription catches up": partial(timed, cluster, "subscribe", "bench", "--all", f"--limit={options.events}"),
+            "a subscription catches up": partial(catch_up, cluster, options.events),
             "a consumer group delivers and settles": partial(consume, cluster, options.events),
         }
         cells = {name: partial(repeated, settings, way) for name, way in ways.items()}
