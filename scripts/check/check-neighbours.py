@@ -37,7 +37,7 @@ SEEDED_FAULTS = {
     "cursor-ahead": ("read-model", "read model"),
 }
 # A seed does not repeat the timing, so one round may miss a fault.
-ROUNDS_PER_SEEDED_FAULT = 3
+ROUNDS_PER_SEEDED_FAULT = 5
 
 
 @dataclass

@@ -3,6 +3,7 @@
 import base64
 import json
 import re
+import signal
 import subprocess
 from contextlib import suppress
 from pathlib import Path
@@ -42,6 +43,9 @@ class NatsCluster:
         self._running[server].terminate()
         self._running[server].wait(60)
         del self._running[server]
+
+    def freeze(self, server: str) -> None:
+        self._running[server].send_signal(signal.SIGSTOP)
 
     def kill(self, server: str) -> None:
         with self._running.pop(server) as process:

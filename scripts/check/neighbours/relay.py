@@ -9,7 +9,7 @@ from functools import partial
 from local_nodes import PATIENCE_SECONDS
 
 from .nats_cluster import SERVERS, NatsCluster
-from .rounds import Round, Violation, comes_true, need, repeating
+from .rounds import Round, Violation, comes_true, need, pause, repeating
 
 BOUNDARY = "parcels"
 STREAM = f"TIDEMARK_{BOUNDARY}"
@@ -51,6 +51,10 @@ class Story:
 
     def kill_leader(self) -> None:
         leader = self._leader()
+        # It takes messages with it. Otherwise the relay would mostly learn of its death from the next one that is refused.
+        self.nats.freeze(leader)
+        self.append()
+        pause(0.5)
         self.nats.kill(leader)
         killed_at = time.monotonic()
         self._leader()
