@@ -78,9 +78,9 @@ impl Databases {
             files::replace(&*vfs, &pointer, pointer_text(number).as_bytes())?;
             db
         };
-        // Left by a crash while a snapshot was received, or after the switch.
-        for neighbour in [number.checked_sub(1), number.checked_add(1)].into_iter().flatten() {
-            engine.destroy(&directory(dir, neighbour)).map_err(database)?;
+        // Left by a crash while a snapshot was received, or while a replaced database still had a reader.
+        for other in (1..number).chain(number.checked_add(1)) {
+            engine.destroy(&directory(dir, other)).map_err(database)?;
         }
         engine.destroy(&dir.join(OUTGOING)).map_err(database)?;
         let fault = watch::Sender::new(None);
@@ -105,9 +105,14 @@ impl Databases {
         &self.dir
     }
 
+    /// Grows with each replacement. What describes one database is valid only while this stays the same.
+    pub(crate) fn number(&self) -> u64 {
+        self.current.load().number
+    }
+
     /// Whether the database was never replaced.
     pub(crate) fn is_first(&self) -> bool {
-        self.current.load().number == 1
+        self.number() == 1
     }
 
     /// An empty database beside the current one; there is one at a time.

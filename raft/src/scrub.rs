@@ -9,6 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use tidemark_state_machine::{
     Fault, counters,
+    index::orphans::Orphans,
     scrub::{Scrubs, has_leftovers},
     seeded,
 };
@@ -121,6 +122,7 @@ impl Handle {
         let must_stop = || is_overtaken.is_cancelled() || self.space().is_low();
         let replaced = async {
             self.on_disk(|replica| Ok(replica.databases.destroy_incoming()?)).await?;
+            self.drop_orphans().await?;
             match self.rewrite_database(report, &must_stop).await? {
                 Some(rewritten) => Ok(rewritten),
                 None => self.replace_database(report, &must_stop).await,
@@ -132,6 +134,19 @@ impl Handle {
         }
         drop(turn);
         replaced.map(|(id, segment)| CopiedScrub { id, segment, is_overtaken })
+    }
+
+    /// Fails if there are index entries that no index owns, and begins their removal. The caller has the turn, so no snapshot can
+    /// bring further ones before the scrub has replaced the database.
+    async fn drop_orphans(&self) -> Result<()> {
+        let orphans =
+            self.on_disk(|replica| Orphans::find(&*replica.databases.current().snapshot()?)).await?;
+        if orphans.count() == 0 || seeded!(ScrubKeepsOrphans) {
+            return Ok(());
+        }
+        tracing::info!(indexes = orphans.count(), "removing the entries of indexes that no longer exist");
+        self.on_disk(move |replica| replica.drop_orphans(&orphans)).await?;
+        Err(ScrubError::Leftovers)
     }
 
     /// The last entry that [`finish_scrub`](Self::finish_scrub) would purge.

@@ -292,11 +292,21 @@ mod planted {
         StatusIgnoresWaiting,
         /// A request that finds a boundary strict leaves the way open for an earlier attempt that restores the previous mode.
         StrictIsNotFenced,
+        /// The removal of a dropped index goes on from its place in the database that a snapshot has replaced.
+        CursorOutlivesDatabase,
+        /// The next transfer of a snapshot does not wait for the jobs of an abandoned one.
+        JobOutlivesTransfer,
+        /// A scrub keeps index entries that no index owns.
+        ScrubKeepsOrphans,
+        /// A flush does not look for the objects of the latest state.
+        FlushTrustsWriter,
+        /// The base of a repair reuses the parts of earlier ones.
+        RepairReusesParts,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 128] = [
+        pub const ALL: [(&'static str, Self); 133] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -425,6 +435,11 @@ mod planted {
             ("deadline-ends-moving-transfer", Self::DeadlineEndsMovingTransfer),
             ("status-ignores-waiting", Self::StatusIgnoresWaiting),
             ("strict-is-not-fenced", Self::StrictIsNotFenced),
+            ("cursor-outlives-database", Self::CursorOutlivesDatabase),
+            ("job-outlives-transfer", Self::JobOutlivesTransfer),
+            ("scrub-keeps-orphans", Self::ScrubKeepsOrphans),
+            ("flush-trusts-writer", Self::FlushTrustsWriter),
+            ("repair-reuses-parts", Self::RepairReusesParts),
         ];
 
         /// The fault of this name.
@@ -434,7 +449,7 @@ mod planted {
 
         /// Plants it until the guard is dropped.
         pub fn plant(self) -> Planted {
-            PLANTED.set(PLANTED.get() | self.bit());
+            PLANTED.with(|planted| planted[self as usize].set(true));
             Planted { fault: self, stays: PhantomData }
         }
 
@@ -442,17 +457,13 @@ mod planted {
         pub fn plant_everywhere(self) {
             EVERYWHERE[self as usize].store(true, Ordering::Relaxed);
         }
-
-        fn bit(self) -> u128 {
-            1 << self as u32
-        }
     }
 
-    static EVERYWHERE: [AtomicBool; u128::BITS as usize] = [const { AtomicBool::new(false) }; _];
+    static EVERYWHERE: [AtomicBool; SeededFault::ALL.len()] = [const { AtomicBool::new(false) }; _];
 
     thread_local! {
         /// Of one thread: a simulation runs on one, so that several may run side by side.
-        static PLANTED: Cell<u128> = const { Cell::new(0) };
+        static PLANTED: [Cell<bool>; SeededFault::ALL.len()] = const { [const { Cell::new(false) }; _] };
     }
 
     /// Keeps a fault planted on the thread that it was made on.
@@ -465,12 +476,13 @@ mod planted {
 
     impl Drop for Planted {
         fn drop(&mut self) {
-            PLANTED.set(PLANTED.get() & !self.fault.bit());
+            PLANTED.with(|planted| planted[self.fault as usize].set(false));
         }
     }
 
     /// Whether `fault` is planted on this thread, or on all.
     pub fn is_planted(fault: SeededFault) -> bool {
-        PLANTED.get() & fault.bit() != 0 || EVERYWHERE[fault as usize].load(Ordering::Relaxed)
+        PLANTED.with(|planted| planted[fault as usize].get())
+            || EVERYWHERE[fault as usize].load(Ordering::Relaxed)
     }
 }

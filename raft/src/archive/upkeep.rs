@@ -5,7 +5,7 @@ use std::{ops::ControlFlow, sync::Arc, time::Duration};
 use bytes::Bytes;
 use tidemark_state_machine::{
     counters,
-    index::backfill::IndexBackfill,
+    index::{backfill::IndexBackfill, orphans::Orphans},
     scrub::{Scrubs, has_leftovers},
 };
 use tidemark_storage::{Batch, Db, Durability, KeyRange, files::RewriteStep, metadata, tables};
@@ -54,6 +54,7 @@ impl Replay {
 
     /// Replaces the current database of `databases`, which is this state, by one whose files have no removed data.
     pub(super) fn scrub(&mut self, databases: &Databases) -> Result<()> {
+        self.remove_orphans()?;
         let fresh = match self.rewrite(databases)? {
             Some(fresh) => fresh,
             None => self.copy(databases)?,
@@ -62,6 +63,19 @@ impl Replay {
         self.db = databases.current();
         databases.destroy_replaced()?;
         self.note_new_files()
+    }
+
+    /// Removes the index entries that no index owns.
+    fn remove_orphans(&mut self) -> Result<()> {
+        loop {
+            let orphans = Orphans::find(&*self.db.snapshot()?)?;
+            if orphans.count() == 0 {
+                return Ok(());
+            }
+            self.db.commit(orphans.list_as_dropped(&*self.db)?, Durability::Buffered)?;
+            self.indexes_changed = true;
+            while self.fill_indexes()? {}
+        }
     }
 
     /// Nothing if the rows have to be copied.

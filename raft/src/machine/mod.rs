@@ -30,7 +30,10 @@ use prost::Message;
 use tidemark_proto::record;
 use tidemark_state_machine::{
     Fault, Outcome, StateMachine,
-    index::backfill::{IndexBackfill, has_lost_indexes},
+    index::{
+        backfill::{IndexBackfill, has_lost_indexes},
+        orphans::Orphans,
+    },
     schedule::NextMoments,
 };
 use tidemark_storage::{
@@ -168,12 +171,22 @@ impl Replica {
     ) -> Result<Option<Duration>, Fault> {
         self.between_chunks(|db| {
             let began = self.environment.clock.monotonic();
+            backfill.set_database(self.databases.number());
             let Some(batch) = backfill.step(db, rows)? else { return Ok(None) };
             if !batch.is_empty() {
                 self.commit(db, batch)?;
             }
             Ok(Some(self.environment.clock.monotonic().saturating_sub(began)))
         })
+    }
+
+    /// Has the entries of `orphans` removed, as those of dropped indexes are. Blocks.
+    pub(crate) fn drop_orphans(&self, orphans: &Orphans) -> Result<(), Fault> {
+        self.between_chunks(|db| self.commit(db, orphans.list_as_dropped(db)?))?;
+        // The builder looks only at boundaries that have changed.
+        self.wake_ups.wake_all();
+        self.index_work.notify_one();
+        Ok(())
     }
 
     /// Notes and returns whether the database has lost its indexes. Blocks.

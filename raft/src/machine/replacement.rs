@@ -67,11 +67,15 @@ impl Replica {
         Ok(())
     }
 
-    /// Switches to a checkpoint of the current database, which has these `files`.
-    pub(crate) fn switch_to_checkpoint(&self, files: &dyn Files) -> Result<(), ScrubError> {
+    /// Switches to a checkpoint of these `files`, unless the database with this `number`, which has them, was replaced meanwhile.
+    /// That checkpoint would take the member back to an earlier state.
+    pub(crate) fn switch_to_checkpoint(&self, files: &dyn Files, number: u64) -> Result<(), ScrubError> {
         // It leaves little for the flush of the checkpoint, for which apply waits.
         self.flush()?;
         self.between_chunks(|_| {
+            if self.databases.number() != number {
+                return Err(ScrubError::Interrupted);
+            }
             self.switch_after_scrub(self.databases.checkpoint_fresh(files).map_err(Fault::from)?)
         })
     }

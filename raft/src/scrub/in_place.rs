@@ -39,12 +39,14 @@ impl Handle {
         must_stop: &(dyn Fn() -> bool + Sync),
     ) -> Result<Option<(u64, u64)>> {
         let begun = self.on_disk(|replica| {
+            // It is read first, so a replacement in between counts as one after it.
+            let number = replica.databases.number();
             let db = replica.databases.current();
             let view = db.snapshot()?;
             let (id, has_leftovers) = (Scrubs::read(&*view)?.wanted, has_leftovers(&*view)?);
-            Ok(rewritable(&*db)?.map(|files| (files.rewrite(), files, id, has_leftovers)))
+            Ok(rewritable(&*db)?.map(|files| (files.rewrite(), files, number, id, has_leftovers)))
         });
-        let Some((mut rewrite, files, id, has_leftovers)) = begun.await? else { return Ok(None) };
+        let Some((mut rewrite, files, number, id, has_leftovers)) = begun.await? else { return Ok(None) };
         if has_leftovers {
             return Err(ScrubError::Leftovers);
         }
@@ -85,7 +87,7 @@ impl Handle {
         if !seeded!(ScrubSkipsSwitch) {
             report("switches to its rewritten files");
             let replica = Arc::clone(&self.inner.replica);
-            environment.blocking(move || replica.switch_to_checkpoint(&*files)).await?;
+            environment.blocking(move || replica.switch_to_checkpoint(&*files, number)).await?;
         }
         Ok(Some((id, segment)))
     }

@@ -2,11 +2,9 @@
 
 mod files;
 mod incoming;
+mod turn;
 
-use std::{
-    sync::{Arc, atomic::AtomicBool},
-    time::Duration,
-};
+use std::sync::{Arc, atomic::AtomicBool};
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -19,7 +17,7 @@ use tidemark_proto::{
 use tidemark_state_machine::digest::DigestBuilder;
 use tidemark_storage::{
     contract::{BulkLoad, Db},
-    error::{Error, Usage},
+    error::Error,
     tables,
 };
 use tokio::{
@@ -28,6 +26,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use self::turn::Turn;
 use super::{FORMAT_VERSION, block};
 use crate::{
     Operation, convert,
@@ -47,6 +46,8 @@ pub struct Received {
     pub(crate) vote: Vote,
     pub(crate) meta: Meta,
     pub(crate) database: Fresh,
+    /// Nothing else may use the directory before the switch. It is the last field, so the database is closed when the turn ends.
+    _turn: Turn,
 }
 
 /// How a stream ended.
@@ -76,7 +77,9 @@ pub(crate) struct Receiver {
     applied: watch::Receiver<Progress>,
     last_sender: Mutex<Sender>,
     /// One at a time: there is one directory beside the current one.
-    busy: tokio::sync::Mutex<()>,
+    busy: Arc<tokio::sync::Mutex<()>>,
+    /// Of the scrub that has last borrowed the turn.
+    lent: Mutex<CancellationToken>,
     space: Arc<Space>,
     /// The room that the latest files needed, and when this member lacked it.
     shortage: Mutex<Option<(u64, Instant)>>,
@@ -105,12 +108,6 @@ impl Chunks {
 
 const RECEIVES: &str = "receives a snapshot";
 
-/// How long the last block of an abandoned snapshot may still take to reach the database.
-const LAST_BLOCK: Duration = Duration::from_secs(2);
-
-/// Time between two checks whether it has arrived.
-const LAST_BLOCK_POLL: Duration = Duration::from_millis(10);
-
 fn refused(why: impl Into<String>) -> PeerError {
     PeerError::Refused(why.into())
 }
@@ -131,7 +128,7 @@ impl Receiver {
         applied: watch::Receiver<Progress>,
         space: Arc<Space>,
     ) -> Self {
-        let (last_sender, busy, shortage, distrusts_files, has_incoming) = Default::default();
+        let (last_sender, busy, lent, shortage, distrusts_files, has_incoming) = Default::default();
         Self {
             databases,
             cluster_id,
@@ -139,6 +136,7 @@ impl Receiver {
             applied,
             last_sender,
             busy,
+            lent,
             space,
             shortage,
             distrusts_files,
@@ -160,7 +158,8 @@ impl Receiver {
         if meta.last_log_id <= self.applied.borrow().log_id {
             return Ok(Reception::AlreadyApplied { vote });
         }
-        let (_busy, is_overtaken) = self.take_turn(vote.leader_id().term).await?;
+        let (turn, is_overtaken) = self.take_turn(environment, vote.leader_id().term).await?;
+        let environment = &turn.environment(environment);
         tracing::info!(
             last_log_id = meta.last_log_id.as_ref().map(tracing::field::display),
             "receiving a snapshot"
@@ -171,7 +170,7 @@ impl Receiver {
             None => self.receive_rows(environment, &header, &mut chunks).await?,
         };
         check_applied(environment, &database, &meta).await?;
-        Ok(Reception::Complete(Box::new(Received { vote, meta, database })))
+        Ok(Reception::Complete(Box::new(Received { vote, meta, database, _turn: turn })))
     }
 
     async fn receive_rows(
@@ -181,12 +180,13 @@ impl Receiver {
         chunks: &mut Chunks,
     ) -> Result<Fresh, PeerError> {
         *self.shortage.lock() = None;
-        let create = move |databases: &Databases| {
+        let databases = Arc::clone(&self.databases);
+        let create = move || {
             databases.destroy_incoming()?;
             let fresh = databases.create_fresh()?;
             fresh.db.expect_state(feature_level, event_bytes).map(|()| fresh)
         };
-        let database = self.in_fresh_directory(environment, create).await?;
+        let database = environment.blocking(create).await.map_err(storage)?;
         // An earlier release does not say how many events it sends.
         let operation = (events > 0).then(|| self.databases.operations.begin(RECEIVES, events));
         let mut loading = Loading::begin(environment, &database, operation).await?;
@@ -207,7 +207,11 @@ impl Receiver {
 
     /// Waits until no other snapshot is being received. One of the same leader or of an earlier one is given up: that leader
     /// is gone, or cut off, and without this nothing might say so for minutes.
-    async fn take_turn(&self, term: u64) -> Result<(MutexGuard<'_, ()>, CancellationToken), PeerError> {
+    async fn take_turn(
+        &self,
+        environment: &Environment,
+        term: u64,
+    ) -> Result<(Turn, CancellationToken), PeerError> {
         let is_overtaken = CancellationToken::new();
         {
             let mut last = self.last_sender.lock();
@@ -217,31 +221,23 @@ impl Receiver {
             let before = std::mem::replace(&mut *last, Sender { term, is_overtaken: is_overtaken.clone() });
             before.is_overtaken.cancel();
         }
-        Ok((self.busy.lock().await, is_overtaken))
+        self.lent.lock().cancel();
+        let locking = Arc::clone(&self.busy).lock_owned();
+        let lock = is_overtaken.run_until_cancelled(locking).await.ok_or_else(overtaken)?;
+        // A scrub may have borrowed the turn just after the first time.
+        self.lent.lock().cancel();
+        Ok((Turn::new(lock, &self.databases, environment), is_overtaken))
     }
 
     /// The turn at the directory beside the current one, unless a snapshot is being received. The next snapshot cancels the token.
     pub(crate) fn lend_turn(&self) -> Option<(MutexGuard<'_, ()>, CancellationToken)> {
-        let is_overtaken = self.last_sender.lock().is_overtaken.clone();
-        Some((self.busy.try_lock().ok()?, is_overtaken))
-    }
-
-    /// Runs `job` once an abandoned snapshot has let go of the directory.
-    async fn in_fresh_directory<T: Send + 'static>(
-        &self,
-        environment: &Environment,
-        job: impl Fn(&Databases) -> Result<T, Error> + Copy + Send + 'static,
-    ) -> Result<T, PeerError> {
-        let give_up = Instant::now() + LAST_BLOCK;
-        loop {
-            let databases = Arc::clone(&self.databases);
-            match environment.blocking(move || job(&databases)).await {
-                Err(Error::Usage(Usage::InUse(_))) if Instant::now() < give_up => {
-                    tokio::time::sleep(LAST_BLOCK_POLL).await;
-                }
-                created => return created.map_err(storage),
-            }
+        let mut lent = self.lent.lock();
+        let turn = self.busy.try_lock().ok()?;
+        // An earlier scrub may not have finished its second half, so it keeps a token that is not cancelled.
+        if lent.is_cancelled() {
+            *lent = CancellationToken::new();
         }
+        Some((turn, lent.clone()))
     }
 
     fn check(&self, header: &SnapshotHeader) -> Result<(Vote, Meta), PeerError> {

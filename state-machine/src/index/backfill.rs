@@ -24,7 +24,7 @@ use crate::{
     fault::Fault,
     first_format::is_first_format,
     query::LazyFields,
-    read,
+    read, seeded,
     stored_event::Event,
 };
 
@@ -53,6 +53,8 @@ pub struct IndexBackfill {
     /// deletion markers again would make each step slower than the last.
     removed: Option<Bytes>,
     removes_only: bool,
+    /// The number of the database that the places above are in.
+    database: u64,
 }
 
 impl IndexBackfill {
@@ -65,8 +67,22 @@ impl IndexBackfill {
     pub fn set_removes_only(&mut self, removes_only: bool) {
         if self.removes_only != removes_only {
             // Boundaries that this round has passed may have something to build.
-            *self = Self { removes_only, ..Self::default() };
+            self.removes_only = removes_only;
+            self.begin_round();
         }
+    }
+
+    /// Says which database the next step is for. In another one than before, the work begins again with all boundaries: its
+    /// rows come from a replica that may have been at an earlier place.
+    pub fn set_database(&mut self, number: u64) {
+        if self.database != number && !seeded!(CursorOutlivesDatabase) {
+            self.database = number;
+            self.begin_round();
+        }
+    }
+
+    fn begin_round(&mut self) {
+        *self = Self { removes_only: self.removes_only, database: self.database, ..Self::default() };
     }
 
     /// The next step over the newest state, looking at no more than `rows_max` events or entries; nothing once no
@@ -89,7 +105,7 @@ impl IndexBackfill {
             match page.next {
                 Some(next) => self.from = Some(next),
                 None => {
-                    *self = Self { removes_only: self.removes_only, ..Self::default() };
+                    self.begin_round();
                     return Ok(None);
                 }
             }
@@ -129,7 +145,7 @@ fn step_of(
 }
 
 /// Of a life that is over only what is to be removed is left.
-fn living_prefixes(boundary: &Boundary, indexes: &BoundaryIndexes) -> Vec<Vec<u8>> {
+pub(super) fn living_prefixes(boundary: &Boundary, indexes: &BoundaryIndexes) -> Vec<Vec<u8>> {
     if boundary.state == BoundaryState::Deleted { Vec::new() } else { indexes.prefixes() }
 }
 

@@ -53,6 +53,13 @@ pub(crate) fn attribute_prefix(incarnation: EventId, ordinal: usize) -> Vec<u8> 
     prefix(2, incarnation, &ordinal.to_be_bytes())
 }
 
+/// The index that the entry with this physical key belongs to, as the functions above name it. Nothing if the key is too short.
+pub(super) fn prefix_of(physical: &[u8]) -> Option<&[u8]> {
+    let own = physical.get(1..)?;
+    let ordinal_bytes = if *own.first()? == 2 { size_of::<u16>() } else { 0 };
+    own.get(..1 + size_of::<u64>() + ordinal_bytes)
+}
+
 fn prefix(kind: u8, id: EventId, rest: &[u8]) -> Vec<u8> {
     let mut prefix = Vec::with_capacity(TYPICAL_LENGTH);
     prefix.push(kind);

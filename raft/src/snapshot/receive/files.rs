@@ -89,10 +89,12 @@ impl Receiver {
             return Err(unwanted());
         }
         self.has_incoming.notify_one();
-        self.in_fresh_directory(environment, |databases| databases.destroy_fresh()).await?;
         let (vfs, databases) = (Arc::clone(&environment.vfs), Arc::clone(&self.databases));
-        let (mut incoming, kept_bytes) =
-            environment.blocking(move || Incoming::open(vfs, databases, &kept_names)).await?;
+        let open = move || {
+            databases.destroy_fresh().map_err(storage)?;
+            Incoming::open(vfs, databases, &kept_names)
+        };
+        let (mut incoming, kept_bytes) = environment.blocking(open).await?;
         let needed = bytes.saturating_sub(kept_bytes);
         *self.shortage.lock() = (needed > self.space.room_bytes()).then(|| (needed, Instant::now()));
         if self.shortage.lock().is_some() {
@@ -117,17 +119,13 @@ impl Receiver {
         };
         environment.blocking(move || incoming.finish(count)).await?;
         drop(operation);
-        let db = self.open_checked(environment, events, &chunks.is_overtaken).await;
+        let db = self.open_checked(environment, events, &chunks.is_overtaken).await?;
         // The last step of a scrub may have overlapped with the first check.
-        if db.is_err() || !self.takes(environment, format, scrubbed).await {
-            let error = db.err().unwrap_or_else(unwanted);
-            return self
-                .in_fresh_directory(environment, |databases| databases.destroy_fresh())
-                .await
-                .and(Err(error));
+        if !self.takes(environment, format, scrubbed).await {
+            return Err(unwanted());
         }
         tracing::info!(files = count, bytes, sent_bytes, "received a snapshot");
-        Ok(self.databases.adopt(db?))
+        Ok(self.databases.adopt(db))
     }
 
     /// Reads every row, because the hashes cannot show damage that the sender's disk has done.
