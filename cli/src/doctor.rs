@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tidemark_raft::{
     Identity,
-    examination::{Database, Examination, Log},
+    examination::{Database, Examination, Log, Standby},
 };
 use tidemark_server::node;
 
@@ -16,7 +16,7 @@ use crate::{
     output::{Form, Output, Tone, counted, grouped, waiting},
 };
 
-/// Examines the data directory of a stopped node
+/// Examines the data directory of a stopped node or standby
 ///
 /// Reads the node's identity, every log record and the whole database, and checks that they are consistent. Reports
 /// which file is damaged and what to do. Changes nothing.
@@ -48,6 +48,9 @@ fn describe(examined: &Examination, output: &Output) -> Result<(), CliError> {
     if let Ok(identity) = &examined.identity {
         output.line(format!("identity: {}", identity_text(identity)))?;
     }
+    if let Some(standby) = &examined.standby {
+        output.line(format!("identity: {}", standby_text(standby)))?;
+    }
     if let Ok(log) = &examined.log {
         output.line(format!("log: {}", log_text(log)))?;
     }
@@ -66,6 +69,15 @@ fn describe(examined: &Examination, output: &Output) -> Result<(), CliError> {
 
 fn identity_text(identity: &Identity) -> String {
     format!("node {} of cluster {}", identity.node_id, hex::encode(identity.cluster_id))
+}
+
+fn standby_text(standby: &Standby) -> String {
+    match standby.reached {
+        Some((timeline, record)) => {
+            format!("a standby, at record {} of timeline {timeline}", grouped(record))
+        }
+        None => "a standby that has loaded no base".to_owned(),
+    }
 }
 
 fn log_text(log: &Log) -> String {
@@ -118,5 +130,9 @@ fn as_json(examined: &Examination) -> Value {
         })
     });
     let problems: Vec<String> = examined.problems().iter().map(ToString::to_string).collect();
-    json!({ "identity": identity, "log": log, "database": database, "problems": problems })
+    let standby = examined.standby.as_ref().map(|standby| {
+        let (timeline, record) = standby.reached.unzip();
+        json!({"timeline": timeline, "record": record})
+    });
+    json!({ "identity": identity, "standby": standby, "log": log, "database": database, "problems": problems })
 }

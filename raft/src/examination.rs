@@ -12,10 +12,13 @@ use std::{
     sync::Arc,
 };
 
-use tidemark_state_machine::{Fault, StateDigest, digest};
+use prost::Message;
+use tidemark_proto::record::ArchiveCursor;
+use tidemark_state_machine::{Fault, StateDigest, digest, index::orphans::Orphans};
 use tidemark_storage::{
     contract::{Engine, Snapshot},
     error::{Error as StorageError, Usage},
+    tables,
 };
 
 pub(crate) use self::start::check_at_start;
@@ -42,6 +45,18 @@ pub struct Examination {
     pub database: Result<Database, Problem>,
     /// What is wrong between log and database.
     pub mismatch: Option<Problem>,
+    /// What the database should no longer have.
+    pub leftovers: Option<Problem>,
+    /// Present if the directory is a standby's, which has neither an identity nor a log.
+    pub standby: Option<Standby>,
+}
+
+/// The directory of a standby.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Standby {
+    /// The timeline and the last record of the archive that its database has. Nothing until it has loaded a base.
+    pub reached: Option<(u64, u64)>,
 }
 
 /// A log without damage.
@@ -137,13 +152,22 @@ pub enum Problem {
         /// Index of the first entry in the log.
         first: u64,
     },
+    /// The database has entries of this many indexes that no longer exist.
+    #[error(
+        "the database has entries of {} of which no definition is left, and they may contain erased values: start the node, and run \
+         `tidemark cluster scrub --wait`",
+        if *.0 == 1 { "one index".to_owned() } else { format!("{} indexes", .0) }
+    )]
+    Orphans(usize),
 }
 
 impl Examination {
     /// Everything that is wrong.
     pub fn problems(&self) -> Vec<&Problem> {
-        let parts = [self.identity.as_ref().err(), self.log.as_ref().err(), self.database.as_ref().err()];
-        parts.into_iter().chain([self.mismatch.as_ref()]).flatten().collect()
+        let of_member = [self.identity.as_ref().err(), self.log.as_ref().err()];
+        let of_member = of_member.into_iter().filter(|_| self.standby.is_none());
+        let of_all = [self.database.as_ref().err(), self.mismatch.as_ref(), self.leftovers.as_ref()];
+        of_member.chain(of_all).flatten().collect()
     }
 }
 
@@ -175,8 +199,21 @@ pub fn examine(vfs: &dyn Vfs, engines: &[Arc<dyn Engine>], dir: &Path, group_id:
     };
     let is_reverted = |identity| crate::group::reverted::check(vfs, dir, identity).err();
     let mismatch = mismatch.or_else(|| identity.as_ref().ok().and_then(is_reverted).map(Problem::from));
+    let leftovers = database.as_ref().ok().and_then(|(database, view)| match Orphans::find(&**view) {
+        Ok(orphans) => (orphans.count() > 0).then_some(Problem::Orphans(orphans.count())),
+        Err(fault) => Some(problem(&database.dir, fault)),
+    });
+    let is_standby = matches!(identity, Err(Problem::File(StartError::Standby { .. })));
+    let view = database.as_ref().ok().map(|(_, view)| view);
+    let standby = is_standby.then(|| Standby { reached: view.and_then(reached_by_standby) });
     let database = database.map(|(database, _)| database);
-    Examination { identity, log, database, mismatch }
+    Examination { identity, log, database, mismatch, leftovers, standby }
+}
+
+fn reached_by_standby(view: &View) -> Option<(u64, u64)> {
+    let row = view.get(&tables::archive_cursor_key()).ok()??;
+    let cursor = ArchiveCursor::decode(row).ok()?;
+    Some((cursor.timeline, cursor.record))
 }
 
 fn examine_log(

@@ -15,7 +15,7 @@ use crate::{
     vfs::Vfs,
 };
 
-const FILE: &str = "identity";
+pub(crate) const FILE: &str = "identity";
 /// Holds the store id of a node that has asked to join. It stays: such a node never begins a cluster by itself.
 const JOINING: &str = "joining";
 /// Holds the id under which the cluster was founded, if a restore or `force-new` has given it another one since.
@@ -74,6 +74,11 @@ pub(crate) fn begin_restore(vfs: &dyn Vfs, dir: &Path) -> Result<(), StartError>
 pub(crate) fn begin_standby(vfs: &dyn Vfs, dir: &Path) -> Result<(), StartError> {
     files::create_directory(vfs, dir)?;
     files::replace(vfs, &dir.join(FILE), STANDBY.as_bytes())
+}
+
+/// Says from which configuration the cluster of `dir` descends.
+pub(crate) fn write_origin(vfs: &dyn Vfs, dir: &Path, origin: [u8; 16]) -> Result<(), StartError> {
+    files::replace(vfs, &dir.join(ORIGIN), &id_line(&origin))
 }
 
 /// Takes back what [`begin_restore`] has written, when nothing else is left of the restore.
@@ -143,7 +148,7 @@ impl Identity {
         if self.origin(vfs, dir)? == origin {
             return Ok(());
         }
-        files::replace(vfs, &dir.join(ORIGIN), &id_line(&origin))
+        write_origin(vfs, dir, origin)
     }
 
     /// The identity of a member that begins with a restored state. `cluster` is as in [`Identity::load_or_create`],

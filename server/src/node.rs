@@ -73,6 +73,8 @@ use crate::{
 pub use offline::clean_backup::{CleanError, UnpackedBackup};
 pub use offline::examine::examine;
 pub use offline::force_new::force_new;
+#[doc(hidden)]
+pub use offline::leftovers::Leftovers;
 pub use offline::restore::{RestoreError, restore};
 pub use ports::certificate_files::TlsError;
 #[doc(hidden)]
@@ -234,6 +236,8 @@ impl Node {
         let (telemetry, last_export) = telemetry::start(&config, raft.identity().node_id)?;
         let checks = history_check_options(&config);
         let write_path = WritePath::with_telemetry(raft.clone(), &environment, sequencer, checks, telemetry);
+        // Until the archive has said that no other cluster has replaced this one.
+        write_path.hold_decisions(archive.is_some());
         janitor::start(raft.clone(), &environment, write_path.clone());
         conditional_events::start(raft.clone(), &environment, write_path.clone());
         feature_level::start(raft.clone(), &environment, write_path.clone());

@@ -2,7 +2,9 @@
 
 mod promote;
 pub mod restore;
+mod salvage;
 pub mod status;
+mod verify;
 
 use std::{path::PathBuf, time::Duration};
 
@@ -11,14 +13,14 @@ use serde_json::json;
 use tidemark_client::Client;
 use tidemark_proto::{text::archive as text, v1::StartArchiveRequest};
 use tidemark_raft::{archive::Keys, environment::SystemRandom};
-use tidemark_server::{config::Config, node};
+use tidemark_server::config::Config;
 
 use crate::{
     Connection,
     arguments::time::{moment, parse_duration},
     cert::files::write_new,
     exit::CliError,
-    output::{Form, Output, counted, note, waiting},
+    output::{Form, Output, Tone, note, waiting},
     server::KeyFlags,
     signals,
 };
@@ -46,7 +48,16 @@ pub enum ArchiveCommand {
         #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_duration)]
         wait: Duration,
     },
-    /// Reads and checks every object. It needs no cluster.
+    /// Makes the present restorable again after damage, with a base that shares no object with earlier ones.
+    Repair {
+        /// How long to wait for that base at most. It is completed in any case.
+        #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = parse_duration)]
+        wait: Duration,
+        /// Gives up the points after a damaged record at the end of the archive. Without it, these are only shown.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Reads and checks every object, and shows which points the damage has cost. It needs no cluster.
     Verify {
         /// Also replays from each base to the next, and compares their digests.
         #[arg(long)]
@@ -59,6 +70,8 @@ pub enum ArchiveCommand {
     },
     /// Makes the standbys with this configuration a new cluster. The nodes of the old one exit.
     Promote(promote::PromoteArgs),
+    /// Prints the appends that this cluster lacks and the one that it has replaced still has, as `tidemark append` takes them.
+    Salvage(salvage::SalvageArgs),
 }
 
 #[derive(Args, Debug)]
@@ -115,20 +128,16 @@ pub async fn run(connection: &Connection, command: ArchiveCommand, output: Outpu
         ArchiveCommand::Status(args) => status::run(connection, args, output).await,
         ArchiveCommand::Flush { wait } => {
             let flushed = connection.client().await?.flush_archive(wait).await;
-            let advise = |error| match crate::api::is_unavailable_or_unknown(&error) {
-                true => {
-                    CliError::from(error).advise("`tidemark archive status` shows what the archive waits for")
-                }
-                false => error.into(),
-            };
-            let to = moment(flushed.map_err(advise)?.restorable_to_ms);
+            let to = moment(flushed.map_err(advise_status)?.restorable_to_ms);
             output.result(
                 &json!({"restorable_to": to}),
                 format!("all acknowledged appends are archived: restorable to {to}"),
             )
         }
+        ArchiveCommand::Repair { wait, yes } => repair(&connection.client().await?, yes, wait, output).await,
+        ArchiveCommand::Salvage(args) => salvage::run(connection, args, output).await,
         ArchiveCommand::Verify { replay, scratch, node } => {
-            verify(&node.load()?, replay.then(|| scratch.unwrap_or_else(|| ".".into())), output).await
+            verify::run(&node.load()?, replay.then(|| scratch.unwrap_or_else(|| ".".into())), output).await
         }
         ArchiveCommand::Promote(args) => promote::run(args, output).await,
     }
@@ -152,12 +161,12 @@ async fn start(client: &Client, args: &StartArgs, output: Output) -> Result<(), 
     if output.form() == Form::Json {
         output.json(&json!({
             "started": started, "timeline": timeline, "keep_ms": response.keep_ms, "base_every_ms": response.base_every_ms,
-            "ended_written_at": ended, "lost": status::windows_json(&response.lost), "undone_erasures": response.undone_erasures,
+            "took_over": started && ended.is_some(), "ended_written_at": ended, "lost": status::windows_json(&response.lost), "undone_erasures": response.undone_erasures,
         }))?;
     } else {
         if let Some(at) = ended {
             output.line(format!(
-                "this ends timeline {}, last written at {at}, and the nodes of {} exit",
+                "this ends timeline {}, last written at {at}, and the nodes of {} exit if they reach the archive",
                 timeline - 1,
                 if response.ended_cluster.is_empty() { "its cluster" } else { &response.ended_cluster }
             ))?;
@@ -166,6 +175,11 @@ async fn start(client: &Client, args: &StartArgs, output: Output) -> Result<(), 
                 .iter()
                 .try_for_each(|id| output.line(format!("this undoes erasure {id}")))?;
             output.line("erasures that have not reached the archive are undone")?;
+        } else if args.take_over {
+            output.line_in(
+                Tone::Warning,
+                "nothing is taken over and no cluster is stopped, because no other cluster has the archive; check that --url names the new one",
+            )?;
         }
         status::print_lost(&response.lost, output)?;
         if started {
@@ -181,33 +195,26 @@ async fn start(client: &Client, args: &StartArgs, output: Output) -> Result<(), 
     Ok(())
 }
 
-async fn verify(config: &Config, scratch: Option<PathBuf>, output: Output) -> Result<(), CliError> {
-    crate::output::show_log();
-    let bar = waiting("verifying");
-    let found = interruptible(node::archive::verify(config, scratch.as_deref())).await;
+async fn repair(client: &Client, confirm: bool, wait: Duration, output: Output) -> Result<(), CliError> {
+    let bar = waiting("writing a new base");
+    let repaired = client.repair_archive(confirm, wait).await;
     bar.finish_and_clear();
-    let found = found?;
-    let problems = Vec::from_iter(found.problems.values().map(ToString::to_string));
-    let replayed = scratch.filter(|_| problems.is_empty()).map(|_| match found.replayed {
-        0 => "; the log was replayed, and has no later base to compare with".to_owned(),
-        bases => format!("; the replay has reproduced {}", counted(bases, "base")),
-    });
-    let summary = format!(
-        "{} and {} are intact{}",
-        counted(found.records, "record"),
-        counted(found.bases, "base"),
-        replayed.unwrap_or_default()
-    );
-    if output.form() == Form::Human {
-        problems.iter().try_for_each(|problem| output.line(problem))?;
-    }
-    output.result(&json!({"records": found.records, "bases": found.bases, "replayed": found.replayed, "problems": problems}), summary)?;
-    match (problems.is_empty(), found.bases) {
-        (false, _) => Err(CliError::CheckFailed("the archive is damaged")),
-        (true, 0) => {
-            Err(CliError::CheckFailed("the archive has no complete base, so nothing can be restored"))
-        }
-        (true, _) => Ok(()),
+    let repaired = repaired.map_err(advise_status)?;
+    let from = moment(repaired.restorable_from_ms);
+    let to = moment(repaired.restorable_to_ms);
+    output.result(
+        &json!({"restorable_from": from, "restorable_to": to}),
+        format!("the archive has a new base: restorable from {from} to {to}"),
+    )?;
+    note("`tidemark archive verify` shows which earlier points can still be restored");
+    Ok(())
+}
+
+fn advise_status(error: tidemark_client::Error) -> CliError {
+    if crate::api::is_unavailable_or_unknown(&error) {
+        CliError::from(error).advise("`tidemark archive status` shows what the archive waits for")
+    } else {
+        error.into()
     }
 }
 

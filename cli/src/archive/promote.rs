@@ -41,14 +41,25 @@ pub(super) async fn run(args: PromoteArgs, output: Output) -> Result<(), CliErro
     (wanted.undo_erasures, wanted.force) = (args.undo_erasures, args.force);
     let promoted = node::archive::promote(&archive, &config, wanted, now_ms()).await;
     bar.finish_and_clear();
-    let Promoted { timeline, restorable_to_ms: to_ms, ended_cluster, undone_erasures, warnings, .. } =
-        promoted?;
+    let Promoted {
+        timeline,
+        restorable_to_ms: to_ms,
+        ended_cluster,
+        undone_erasures,
+        warnings,
+        was_done,
+        ..
+    } = promoted?;
     let members =
         config.cluster.initial_members.iter().map(|(id, address)| format!("{id}={address}")).join(",");
     let standbys =
         if members.is_empty() { "the single standby".to_owned() } else { format!("the standbys {members}") };
     if output.form() == Form::Json {
-        output.json(&json!({"promoted": args.yes, "timeline": timeline, "restorable_to": moment(to_ms), "undone_erasures": undone_erasures}))?;
+        output.json(&json!({"promoted": args.yes || was_done, "was_done": was_done, "timeline": timeline, "restorable_to": moment(to_ms), "undone_erasures": undone_erasures}))?;
+    } else if was_done {
+        output.line(format!(
+            "this site was promoted to timeline {timeline} already, so nothing was changed; `tidemark cluster status` shows its cluster"
+        ))?;
     } else {
         let age = duration_ms(now_ms().saturating_sub(to_ms));
         output.line(format!(
@@ -63,7 +74,7 @@ pub(super) async fn run(args: PromoteArgs, output: Output) -> Result<(), CliErro
     }
     undone_erasures.iter().for_each(|id| warn(format!("this undoes erasure {id}")));
     warnings.into_iter().for_each(warn);
-    if !args.yes {
+    if !args.yes && !was_done {
         note(NEEDS_YES);
     }
     Ok(())

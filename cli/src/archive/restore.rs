@@ -11,7 +11,10 @@ use tidemark_raft::{
 };
 use tidemark_server::{
     config::Config,
-    node::archive::{Point, Request, Restore},
+    node::{
+        Leftovers,
+        archive::{Point, Request, Restore},
+    },
 };
 
 use super::interruptible;
@@ -93,6 +96,7 @@ impl PointArgs {
 }
 
 pub async fn run(args: PointArgs, config: &Config, output: Output) -> Result<(), CliError> {
+    crate::output::show_log();
     let bar = waiting("loading the base");
     let report = |progress: Progress| bar.set_message(format!("replayed to {}", moment(progress.clock_ms)));
     let restoring = async {
@@ -133,6 +137,7 @@ pub async fn run(args: PointArgs, config: &Config, output: Output) -> Result<(),
 
 async fn write_backup(restore: &Restore<'_>, path: &Path) -> Result<Point, CliError> {
     let mut file = PartFile::create(path)?;
+    let _leftovers = Leftovers::watch([file.path().to_owned()]);
     let (point, unpacked) = restore.to_backup(directory_of(path)).await?;
     let mut encoder = unpacked.pack().map_err(|error| CliError::Refused(error.to_string()))?;
     while let Some(bytes) = encoder.next_bytes().map_err(Error::from)? {

@@ -44,8 +44,14 @@ pub(super) async fn run(connection: &Connection, args: StatusArgs, output: Outpu
     } else {
         let archive = node::archive::open(&args.keys.load(args.config)?.config).await?;
         let (tip, damage) = archive.readable_tip().await?;
-        let (status, problems) =
-            (tip.status(now_ms()), Vec::from_iter(damage.as_ref().map(ToString::to_string)));
+        let status = tip.status(now_ms());
+        let mut problems = Vec::from_iter(damage.as_ref().map(ToString::to_string));
+        if tip.trusted_windows() != tip.windows() {
+            problems.push(
+                "damage may have cost earlier points: `tidemark archive verify` shows which remain"
+                    .to_owned(),
+            );
+        }
         (status_json(&status, &problems), text::lines(&status, now_ms()), problems)
     };
     if output.form() == Form::Json {
@@ -85,10 +91,11 @@ fn status_json(status: &ArchiveStatus, problems: &[String]) -> Value {
 }
 
 pub fn windows_json(windows: &[ArchiveWindow]) -> Value {
-    windows
-        .iter()
-        .map(|one| json!({"timeline": one.timeline, "from": moment(one.from_ms), "to": moment(one.to_ms)}))
-        .collect()
+    windows.iter().map(window_json).collect()
+}
+
+pub(super) fn window_json(window: &ArchiveWindow) -> Value {
+    json!({"timeline": window.timeline, "from": moment(window.from_ms), "to": moment(window.to_ms)})
 }
 
 pub fn print_lost(windows: &[ArchiveWindow], output: Output) -> Result<(), CliError> {

@@ -4,12 +4,14 @@ mod list;
 pub mod record;
 mod replay;
 mod report;
+mod values;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use tidemark_client::{ApiError, Client, Error};
 use tidemark_proto::v1::{EraseRequest, EraseResponse, EventTypeSchema, ListSchemasRequest};
+use tidemark_state_machine::command::FEATURE_LEVEL_RENAMES;
 
 pub use self::list::{ErasureCommand, list};
 use crate::{
@@ -27,7 +29,8 @@ use crate::{
 /// permissions READ and MANAGE. The cluster stores neither the query nor the removed values; docs/operations/erasure.md has the procedure.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("what").args(["fields", "all_except", "replay"]).required(true).multiple(true)))]
-#[command(group(ArgGroup::new("which").args(["query", "flagged_query", "replay"]).required(true)))]
+#[command(group(ArgGroup::new("which").args(["query", "flagged_query", "each", "replay"]).required(true).multiple(true)))]
+#[command(group(ArgGroup::new("one_query").args(["query", "flagged_query", "replay"])))]
 pub struct EraseArgs {
     /// The boundary.
     #[arg(long, short, required_unless_present = "replay")]
@@ -38,6 +41,12 @@ pub struct EraseArgs {
     /// The query, as the other commands take it.
     #[arg(long = "query", short = 'q', value_name = "QUERY")]
     flagged_query: Option<QueryText>,
+    /// Only events in which this field has one of the values of --values-from. One erasure of many costs about as much as one of one.
+    #[arg(long, value_name = "NAME", requires = "values_from", conflicts_with = "replay")]
+    each: Option<String>,
+    /// A text file with one value on each line; - is standard input.
+    #[arg(long, value_name = "FILE", requires = "each")]
+    values_from: Option<PathBuf>,
     /// What to remove: names as in queries with everything below them, NAME^=PREFIX, @id, @metadata or @data.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     fields: Vec<String>,
@@ -83,9 +92,14 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
     if let Some(requests) = recorded {
         return replay::to_cluster(&caller, requests, args.yes, output).await;
     }
-    let mut request = EraseRequest {
+    let given = args.query.or(args.flagged_query).map(|query| query.0);
+    let query = match args.each.zip(args.values_from) {
+        Some((name, path)) => Some(values::query(&name, &path, given)?),
+        None => given,
+    };
+    let request = EraseRequest {
         boundary: args.boundary.unwrap_or_default(),
-        query: args.query.or(args.flagged_query).map(|query| query.0),
+        query,
         fields: args.fields,
         all_except: args.all_except,
         release: args.release,
@@ -93,24 +107,50 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
         id: args.id.unwrap_or_default(),
         ..Default::default()
     };
-    let mut response = caller.erase(&request).await?;
-    if args.yes {
-        (request.id, request.confirm) = (response.erasure.unwrap_or_default().id, true);
-        if let Some(path) = &args.record {
-            let mut recorded = request.clone();
-            if response.report.as_ref().is_some_and(|report| !report.other_names.is_empty()) {
-                recorded.schemas = caller.renames(&request.boundary).await?;
-            }
-            record::append(path, &recorded)?;
-        }
-        let advice = format!("the erasure may be incomplete: repeat this command with --id {}", request.id);
-        let advise = |error: CliError| match &error {
-            CliError::Client(Error::Api(ApiError::InvalidRequest { field, .. })) if field == "id" => error,
-            _ => error.advise(advice),
-        };
-        response.erasure = caller.erase(&request).await.map_err(advise)?.erasure;
-    }
+    let response = if args.yes {
+        confirm(&caller, request, args.record.as_deref()).await?
+    } else {
+        caller.erase(&request).await?
+    };
     report::print(response, output)
+}
+
+/// Erases. Without an id, a dry run comes first, and its report is returned.
+///
+/// With an id, the user has read that report, so its search is not repeated. A check without the search remains where a refusal
+/// would come too late: a replay would apply a recorded request, and an earlier release would ignore renames.
+async fn confirm(
+    caller: &Caller,
+    mut request: EraseRequest,
+    record: Option<&Path>,
+) -> Result<EraseResponse, CliError> {
+    let has_id = !request.id.is_empty();
+    let needs_check = !has_id || record.is_some() || caller.may_ignore_renames(&request.boundary).await;
+    let mut checked = None;
+    if needs_check {
+        let response = caller.erase(&EraseRequest { skip_copies: has_id, ..request.clone() }).await?;
+        request.id = response.erasure.unwrap_or_default().id;
+        checked = response.report;
+    }
+    request.confirm = true;
+    if let Some(path) = record {
+        let mut recorded = request.clone();
+        if checked.as_ref().is_some_and(|report| !report.other_names.is_empty()) {
+            recorded.schemas = caller.renames(&request.boundary).await?;
+        }
+        record::append(path, &recorded)?;
+    }
+    let advice = format!("the erasure may be incomplete: repeat this command with --id {}", request.id);
+    // The node checks a request before it changes anything.
+    let advise = |error: CliError| match &error {
+        CliError::Client(Error::Api(ApiError::InvalidRequest { field, .. })) if field != "query" => error,
+        CliError::Client(Error::Api(
+            ApiError::BoundaryUnknown { .. } | ApiError::PermissionDenied { .. },
+        )) => error,
+        _ => error.advise(advice),
+    };
+    let confirmed = caller.erase(&request).await.map_err(advise)?;
+    Ok(EraseResponse { report: checked.or(confirmed.report), ..confirmed })
 }
 
 struct Caller {
@@ -149,6 +189,12 @@ impl Caller {
             }
         }
         Ok(response)
+    }
+
+    /// Whether the boundary has renames, and the leader may have a release that does not follow them.
+    async fn may_ignore_renames(&self, boundary: &str) -> bool {
+        let level = self.client.cluster_info().await.map_or(0, |info| info.feature_level);
+        level < FEATURE_LEVEL_RENAMES && !self.renames(boundary).await.is_ok_and(|renames| renames.is_empty())
     }
 
     async fn renames(&self, boundary: &str) -> Result<Vec<EventTypeSchema>, Error> {

@@ -8,7 +8,10 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use tidemark_proto::v1::{EraseRequest, EventTypeSchema, Query};
+use tidemark_proto::{
+    query_text::parse_query,
+    v1::{EraseRequest, EventTypeSchema, Query},
+};
 
 use crate::{
     arguments::query::query_text,
@@ -45,6 +48,12 @@ pub(super) fn append(path: &Path, request: &EraseRequest) -> Result<(), CliError
         reference,
         schemas: schemas.into_iter().map(|known| (known.event_type, known.schema)).collect(),
     };
+    // A query that is multiplied out can be longer than any that a replay accepts.
+    if let Err(error) = parse_query(&line.query) {
+        return Err(CliError::Refused(format!(
+            "nothing was erased, because a replay could not read this query from the record ({error}): erase in several parts"
+        )));
+    }
     let line = serde_json::to_string(&line).expect("strings are JSON");
 
     let mut file = File::options()
@@ -105,6 +114,7 @@ fn parse(path: &Path, text: &str) -> Result<Vec<EraseRequest>, CliError> {
             confirm: false,
             release_all: true,
             only_given_schemas: true,
+            skip_copies: false,
         })
     });
     requests.collect()

@@ -35,6 +35,19 @@ impl Client {
         self.call_within(waiting(timeout), &v1::FlushArchiveRequest {}).await
     }
 
+    /// Takes a base that shares no object with earlier ones, and waits until everything that was acknowledged before the call can
+    /// be restored. Without `confirm` it gives up no restore point.
+    ///
+    /// # Errors
+    /// The archive is not started, the repair needs `confirm`, or the base is not complete within `timeout`. It goes on then.
+    pub async fn repair_archive(
+        &self,
+        confirm: bool,
+        timeout: Duration,
+    ) -> Result<v1::RepairArchiveResponse, Error> {
+        self.call_within(waiting(timeout), &v1::RepairArchiveRequest { confirm }).await
+    }
+
     /// As [`scrub`](Self::scrub), and deletes all earlier restore points. Without `confirm` it only reports them.
     ///
     /// # Errors

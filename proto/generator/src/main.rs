@@ -38,7 +38,7 @@ const SECRETS: [&str; 4] = [
 ];
 
 /// Methods that services got after they were published.
-const LATER_METHODS: [&str; 21] = [
+const LATER_METHODS: [&str; 22] = [
     "change_boundary",
     "change_group",
     "change_group_query",
@@ -53,6 +53,7 @@ const LATER_METHODS: [&str; 21] = [
     "get_write_result",
     "list_connections",
     "list_holds",
+    "repair_archive",
     "rewind_group",
     "rewind_position",
     "scrub",

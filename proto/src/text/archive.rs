@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     record,
-    v1::{ArchiveState, ArchiveStatus, ArchiveWindow, Erasure, GetClusterInfoResponse},
+    v1::{ArchiveState, ArchiveStatus, ArchiveWindow, Erasure, GetClusterInfoResponse, MemberInfo},
 };
 
 /// As in the alert.
@@ -143,13 +143,22 @@ pub fn problems(cluster: &GetClusterInfoResponse) -> Vec<Problem> {
         ArchiveState::Superseded => {
             warn(
                 "another cluster has superseded this one",
-                "Salvage what the archive lacks, then stop all nodes.",
+                "It fires no deadline and removes nothing. Run `tidemark archive salvage`, then stop all nodes.",
             );
         }
         _ if members.any(|member| member.archive_configured) => {
             warn("an archive is configured, but not started", "Run `tidemark archive start`.");
         }
         _ => {}
+    }
+    if status.state() != ArchiveState::Superseded {
+        let unfenced = |member: &&MemberInfo| member.archive_configured && member.serves_if_superseded;
+        for member in cluster.members.iter().filter(unfenced) {
+            warn(
+                &format!("node {} would go on serving after a promotion or a take-over", member.node_id),
+                "Restart it without `archive.superseded = \"serve\"`.",
+            );
+        }
     }
     found
 }

@@ -28,7 +28,7 @@ pub(super) fn first_name(base: &ArchiveBase) -> String {
     if is_shared(base) { list_name(base) } else { part_name(base, 1) }
 }
 
-fn part_name(base: &ArchiveBase, part: u64) -> String {
+pub(super) fn part_name(base: &ArchiveBase, part: u64) -> String {
     format!("{FOLDER}/{:020}-{:016x}/{part:06}", base.record, base.random)
 }
 

@@ -4,6 +4,7 @@
 //! predecessor, so rival writers collide, and a replay is exact or fails.
 
 mod base;
+mod costs;
 mod error;
 mod hold;
 mod keys;
@@ -13,6 +14,7 @@ mod parts;
 mod plan;
 mod reach;
 mod record;
+mod repair;
 mod replay;
 mod restore;
 mod sharing;
@@ -27,6 +29,7 @@ mod upkeep;
 mod verify;
 mod writer;
 
+pub use costs::{Costs, Restorable};
 pub use error::{Damage, Error};
 pub(crate) use hold::Hold;
 pub use keys::{KeySource, Keys};

@@ -1,19 +1,40 @@
 //! Chooses the base for a restore point, and says what can be restored instead if that point cannot.
 
-use std::{collections::BTreeSet, fmt::Display, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt::Display, future::ready, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tidemark_proto::{
     record::ArchiveBase,
-    text::{archive as text, times::moment},
+    text::{archive as text, figures::duration_ms, times::moment},
 };
 use tidemark_state_machine::command::FEATURE_LEVEL;
 use tidemark_storage::Db;
+use tokio::time::Instant;
 
 use super::{Archive, Error, Replay, Result, Stop, Tip};
 use crate::Progress;
 
-/// A short outage must not cost the work of hours.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+/// An outage of the bucket must not cost the work of hours.
+const OUTAGE_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// While a request keeps failing, the log says so this often.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+impl Archive {
+    /// The same archive for long work, which waits for the end of an outage.
+    pub(super) fn outlasting_outages(&self) -> Self {
+        let warned_at = Mutex::new(None::<Instant>);
+        self.with_patience(WARNING_INTERVAL).with_persistence(Arc::new(move |error, failing| {
+            let left = OUTAGE_MAX.saturating_sub(failing);
+            let mut warned_at = warned_at.lock();
+            if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                *warned_at = Some(Instant::now());
+                tracing::warn!("{error}; trying again for {}", duration_ms(left.as_secs() * 1_000));
+            }
+            Box::pin(ready(!left.is_zero()))
+        }))
+    }
+}
 
 /// A restore point. The default is the latest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,7 +80,7 @@ impl Plan {
                 && !stop.is_passed_at(base.index, base.clock_ms, base.last_event_id)
         });
         match base.cloned() {
-            Some(base) => Ok(Self { archive: archive.with_patience(PATIENCE), tip, damage, base, stop }),
+            Some(base) => Ok(Self { archive: archive.outlasting_outages(), tip, damage, base, stop }),
             None => Err(tip.lacks(Wanted { timeline: Some(timeline), ..wanted }, damage.as_ref())),
         }
     }
@@ -97,10 +118,17 @@ impl Plan {
         report: &(dyn Fn(Progress) + Sync),
     ) -> Result<Replay> {
         let Self { archive, tip, base, stop, damage } = self;
-        let loaded = Replay::load(archive, tip, base, db, level_max).await;
-        let mut replay = loaded.map_err(|error| self.advise(error, None))?;
-        let ran = replay.run(archive, tip.end_of(base).record, *stop, report).await;
-        if !ran.map_err(|error| self.advise(error, Some(&replay)))? && matches!(stop, Stop::Before(_)) {
+        let mut replay = match Replay::load(archive, tip, base, db, level_max).await {
+            Ok(replay) => replay,
+            Err(error) => return Err(self.advise(error, None).await),
+        };
+        let is_reached = match replay.run(archive, tip.end_of(base).record, *stop, report).await {
+            Ok(is_reached) => is_reached,
+            Err(error) => {
+                return Err(self.advise(error, Some((replay.cursor.record, replay.progress()))).await);
+            }
+        };
+        if !is_reached && matches!(stop, Stop::Before(_)) {
             return Err(
                 tip.lacks(Wanted { timeline: Some(base.timeline), stop: *stop, base: None }, damage.as_ref())
             );
@@ -108,37 +136,46 @@ impl Plan {
         Ok(replay)
     }
 
-    /// Adds the nearest restorable points to the error of an object.
-    fn advise(&self, error: Error, reached: Option<&Replay>) -> Error {
-        if !matches!(error, Error::Object { .. }) {
-            return error;
-        }
-        let at = reached.map_or(self.base.record, |replay| replay.cursor.record);
+    /// Adds to the error of an object the nearest points that do without it. `reached` is the last record and the state of a replay
+    /// whose base was intact.
+    async fn advise(&self, error: Error, reached: Option<(u64, Progress)>) -> Error {
+        let Error::Object { name, .. } = &error else { return error };
+        let at = reached.map_or(self.base.record, |(record, _)| record);
         let bases = || self.tip.manifest.bases.iter().filter(|base| base.timeline == self.base.timeline);
-        let until = |ms| format!("--until {}", moment(ms));
-        let before = match reached.map(Replay::progress) {
-            Some(reached) => {
-                let point = text::point(
-                    self.base.timeline,
-                    reached.index(),
-                    self.tip.record().highest_event_id,
-                    false,
-                );
+        let before = match reached {
+            Some((_, reached)) => {
+                let highest_event_id = self.tip.record().highest_event_id;
+                let point = text::point(self.base.timeline, reached.index(), highest_event_id, false);
                 Some(format!("--point {point} ({})", moment(reached.clock_ms)))
             }
-            None => bases().rfind(|base| base.record < at).map(|earlier| match self.tip.end_of(earlier) {
-                end if end.record >= at => {
-                    format!("the same point from an earlier base, with --base {}", earlier.record)
-                }
-                end => until(end.clock_ms),
-            }),
+            None => {
+                let earlier =
+                    self.first_without(name, bases().rev().filter(|base| base.record < at).collect()).await;
+                earlier.map(|earlier| match self.tip.end_of(earlier) {
+                    end if end.record >= at => {
+                        format!("the same point from an earlier base, with --base {}", earlier.record)
+                    }
+                    end => format!("--until {} --base {}", moment(end.clock_ms), earlier.record),
+                })
+            }
         };
-        let after = bases().find(|base| base.record > at).map(|later| until(later.clock_ms));
+        let later = self.first_without(name, bases().filter(|base| base.record > at).collect()).await;
+        let after = later.map(|later| format!("--until {}", moment(later.clock_ms)));
         let nearest = before.into_iter().chain(after).reduce(|before, after| format!("{before}, or {after}"));
         Error::Refused(format!(
-            "{error}; nearest restorable points: {}",
+            "{error}; the nearest points that do not need it: {}. `tidemark archive verify` lists all damage, and what can be restored",
             nearest.as_deref().unwrap_or("none on this timeline")
         ))
+    }
+
+    /// The first of `bases` that does not share the object `name`.
+    async fn first_without<'b>(&self, name: &str, bases: Vec<&'b ArchiveBase>) -> Option<&'b ArchiveBase> {
+        for base in bases {
+            if self.archive.objects_of(base).await.is_ok_and(|own| own.iter().all(|own| own != name)) {
+                return Some(base);
+            }
+        }
+        None
     }
 }
 

@@ -1,6 +1,6 @@
 //! Makes a data directory or a backup of a replayed state. The functions block on disk.
 
-use std::sync::Arc;
+use std::{path::PathBuf, sync::Arc};
 
 use tidemark_state_machine::StateDigest;
 use tidemark_storage::{Batch, Db, Durability, tables};
@@ -24,6 +24,11 @@ impl<'a> Restoring<'a> {
     /// The empty database to replay into.
     pub fn database(&self) -> Arc<dyn Db> {
         self.0.databases.current()
+    }
+
+    /// All that it writes, in the order in which to remove it.
+    pub fn paths(&self) -> Vec<PathBuf> {
+        self.0.paths()
     }
 
     /// `digest` is that of `replay`. New event ids begin far above `highest_event_id`.

@@ -12,6 +12,7 @@ use std::{
 use bytes::Bytes;
 use futures::TryStreamExt;
 use tidemark_proto::record::{ArchiveBase, ArchivePart, ArchivePartList, UnfinishedBase};
+use tidemark_state_machine::seeded;
 use tidemark_storage::tables;
 use tokio::time::Instant;
 
@@ -42,11 +43,14 @@ pub(super) struct Reusable {
 }
 
 impl Tip {
-    /// A base that `retires_all` others becomes the only copy, so it must not inherit their damage.
+    /// A base that `retires_all` others becomes the only copy, so it must not inherit their damage. No base inherits that of a
+    /// doubted one.
     pub(super) fn reusable(&self, retires_all: bool) -> Reusable {
+        let is_trusted = |record: u64| record >= self.manifest.doubted_before || seeded!(RepairReusesParts);
+        let unfinished = self.manifest.unfinished.iter();
         let unfinished =
-            self.manifest.unfinished.iter().filter(|base| base.timeline == self.record().timeline);
-        let newest = self.base().filter(|base| parts::is_shared(base));
+            unfinished.filter(|base| base.timeline == self.record().timeline && is_trusted(base.record));
+        let newest = self.base().filter(|base| parts::is_shared(base) && is_trusted(base.record));
         let lists = unfinished.map(parts::unfinished_name).chain(newest.map(parts::list_name)).collect();
         let retired = self.manifest.bases.last().filter(|_| retires_all);
         Reusable { lists, first_record: retired.map_or(0, |base| base.record + 1) }

@@ -135,14 +135,19 @@ impl Standby {
         let (databases, dir) = (target.open_databases()?, &target.data_dir);
         let mut replay =
             resume(&databases, FEATURE_LEVEL)?.ok_or_else(|| StartError::NothingHeld { dir: dir.clone() })?;
+        let file = read_standby_file(dir)?.unwrap_or_default();
         if replay.cursor.promoted.is_empty() {
             replay.finish_scrub(&databases, false)?;
-            let highest_event_id = read_standby_file(dir)?.unwrap_or_default().highest_event_id;
-            let batch = begin_anew(&*replay.db, target, &replay.cursor.cluster_id, highest_event_id)?.batch;
+            let batch =
+                begin_anew(&*replay.db, target, &replay.cursor.cluster_id, file.highest_event_id)?.batch;
             replay.cursor.promoted = Bytes::copy_from_slice(&FORCED);
             commit_cursor(&replay, batch, Durability::Flushed)?;
         } else if replay.cursor.promoted != FORCED[..] {
             return Err(Error::Refused("this standby is promoted already: start it".to_owned()));
+        }
+        // Empty nodes of this site recognise their cluster by it.
+        if let Ok(founders) = file.founders[..].try_into() {
+            identity::write_origin(&RealVfs, dir, founders)?;
         }
         let last_event_id = read_progress(&*replay.db)?.last_event_id;
         Ok(ForceNewReport {
@@ -317,7 +322,15 @@ impl Standby {
     async fn load(&mut self, wanted: Wanted) -> Result<()> {
         let plan = Plan::new(&self.archive, wanted).await?;
         let fresh = self.databases.create_fresh()?;
-        let replay = plan.run_at_level(Arc::clone(&fresh.db) as Arc<dyn Db>, self.level_max, &drop).await?;
+        let replay =
+            match plan.run_at_level(Arc::clone(&fresh.db) as Arc<dyn Db>, self.level_max, &drop).await {
+                Ok(replay) => replay,
+                Err(error) => {
+                    drop(fresh);
+                    self.databases.destroy_fresh()?;
+                    return Err(error);
+                }
+            };
         commit_cursor(&replay, Batch::new(), Durability::Flushed)?;
         self.databases.switch(fresh)?;
         self.file.cursor = Some(replay.cursor.clone());

@@ -9,7 +9,7 @@ use tidemark_proto::{
 use super::{Archive, Damage, Error, Result, Tip};
 
 /// A running writer leaves a second between records, unless it is catching up.
-const ATTEMPTS: usize = 100;
+pub(super) const ATTEMPTS: usize = 100;
 
 /// A writer reports every five seconds, and writes faster than once a second only for flushes and backlogs.
 const UNREPORTED_MAX: u64 = 32;

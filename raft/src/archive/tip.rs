@@ -1,5 +1,7 @@
 //! The end of the archive: its newest record and manifest, and what they say can be restored.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::{
@@ -165,14 +167,19 @@ impl Tip {
         self.manifest.bases.chunk_by(|base, next| next.record <= self.end_of(base).record)
     }
 
-    /// What can be restored.
+    /// What can be restored unless objects are damaged.
     pub fn windows(&self) -> Vec<ArchiveWindow> {
-        let window = |base: &ArchiveBase| ArchiveWindow {
-            timeline: base.timeline,
-            from_ms: base.clock_ms,
-            to_ms: self.end_of(base).clock_ms,
-        };
-        self.runs().map(|bases| window(&bases[0])).collect()
+        self.runs().map(|bases| self.window_from(&bases[0])).collect()
+    }
+
+    /// The same, without the points that damage may have cost.
+    pub fn trusted_windows(&self) -> Vec<ArchiveWindow> {
+        let first_bases = self.runs().filter_map(|bases| bases.iter().find(|base| !self.doubts(base)));
+        first_bases.map(|base| self.window_from(base)).collect()
+    }
+
+    fn window_from(&self, base: &ArchiveBase) -> ArchiveWindow {
+        ArchiveWindow { timeline: base.timeline, from_ms: base.clock_ms, to_ms: self.end_of(base).clock_ms }
     }
 
     /// The restore points that would expire at once if only those from `keep_from_ms` on had to stay.
@@ -187,6 +194,23 @@ impl Tip {
     /// The earliest time of a base. After a wrong clock, that need not be the first base.
     pub fn oldest_ms(&self) -> Option<u64> {
         oldest_ms(&self.manifest)
+    }
+
+    /// No base has the values of an erasure that the newest timeline's cluster has finished before this time. A timeline that the
+    /// cluster has not continued lacks its erasures, however late the bases of that timeline are.
+    pub fn erased_before_ms(&self) -> Option<u64> {
+        let is_own = |id: u64| {
+            let mut timelines = self.manifest.timelines.iter();
+            timelines.any(|known| known.id == id && known.cluster_identity == self.record().cluster_identity)
+        };
+        let timelines = BTreeSet::from_iter(self.manifest.bases.iter().map(|base| base.timeline));
+        let is_lacking = |erasure: &&ArchivedErasure| {
+            let has_earlier = timelines.range(..erasure.timeline).next().is_some();
+            // This cluster has undone a promotion, which may have come before the erasure's entries.
+            let has_rival = is_own(erasure.timeline) && timelines.iter().any(|id| !is_own(*id));
+            has_earlier || has_rival
+        };
+        self.erasures().filter(is_lacking).map(|erasure| erasure.at_ms).chain(self.oldest_ms()).min()
     }
 
     /// The erasures since the oldest base, and the latest before it. One that has begun and finished may be there twice.
@@ -204,8 +228,8 @@ impl Tip {
             index: self.record().index,
             base_at_ms: self.base().map_or(0, |base| base.clock_ms),
             gaps: own.saturating_sub((!needs_base).into()),
-            windows,
-            needs_base,
+            windows: self.trusted_windows(),
+            needs_base: needs_base || self.awaits_repair(),
             ..ArchiveReport::default()
         }
     }

@@ -187,6 +187,35 @@ impl Writer {
         self.archive.get(&name).await?.map(drop).ok_or_else(|| Damage::Missing.of(name))
     }
 
+    /// As [`check_manifest`](Self::check_manifest). If the manifest is there but damaged, no restore gets past it, so this writes
+    /// it again and doubts all bases.
+    pub async fn mend_manifest(&mut self) -> Result<()> {
+        match self.archive.read(record::name(self.tip.record().manifest_number)).await {
+            Err(error @ Error::Object { damage: Damage::Missing, .. }) => Err(error),
+            Err(error @ Error::Object { .. }) => {
+                self.append_manifest(self.tip.doubting_all()).await?;
+                tracing::warn!("{error}, so the archive gets a new base");
+                Ok(())
+            }
+            read => read.map(drop),
+        }
+    }
+
+    /// Records that an object of the archive's end `seen` is damaged. If the latest state of that end needs it, all bases are doubted,
+    /// and otherwise all but the newest.
+    pub async fn note_damage(&mut self, seen: &Tip, costs_latest: bool) -> Result<()> {
+        let newest = seen.manifest.bases.last().map_or(0, |base| base.record);
+        let doubted_before = self.tip.manifest.doubted_before;
+        if costs_latest && doubted_before <= newest {
+            self.append_manifest(self.tip.doubting_all()).await
+        } else if doubted_before < newest {
+            self.append_manifest(ArchiveManifest { doubted_before: newest, ..self.tip.manifest.clone() })
+                .await
+        } else {
+            Ok(())
+        }
+    }
+
     /// Takes a view, and brings the archive to exactly its entry. If the base is wanted `only_for_scrub`, there is none while
     /// the view has rows that are being removed.
     pub async fn begin_base(&mut self, only_for_scrub: bool) -> Result<Option<NewBase>> {
@@ -290,6 +319,7 @@ impl Writer {
         let (db, timeline) = (self.raft.database(), self.tip.record().timeline);
         let listed =
             BTreeSet::from_iter(self.tip.erasures().map(|erasure| (erasure.at_ms, erasure.event_id)));
+        let has_earlier_bases = self.tip.manifest.bases.iter().any(|base| base.timeline < timeline);
         let mut expired = listed.range(..(since_ms, 0)).count();
         let reading = self.archive.compute(move || {
             let mut found = Vec::new();
@@ -301,8 +331,9 @@ impl Writer {
                 let is_expired = at_ms < since_ms;
                 if (!is_expired || expired < EXPIRED_ERASURES_MAX) && !listed.contains(&(at_ms, event_id)) {
                     expired += usize::from(is_expired);
-                    // It precedes all restore points, so only a take-over can undo it.
-                    let timeline = if is_expired { 0 } else { timeline };
+                    // It precedes all restore points, so only a take-over can undo it. But an earlier timeline that has not
+                    // listed it has gone on without it.
+                    let timeline = if is_expired && !has_earlier_bases { 0 } else { timeline };
                     found.push(ArchivedErasure { id: row.id, timeline, event_id, at_ms });
                 }
                 Ok(ControlFlow::Continue(()))

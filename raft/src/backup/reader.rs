@@ -88,6 +88,8 @@ impl<R: Read> Reader<R> {
                 let block = SnapshotBlock::decode(payload).map_err(|_| damaged(Damage::Undecodable))?;
                 let rows = block::rows(&block).map_err(|error| damaged(error.into()))?;
                 rows.iter().try_for_each(|(key, value)| self.check(key, value)).map_err(damaged)?;
+                // A slice would keep the whole block in memory.
+                self.last_key = self.last_key.as_deref().map(Bytes::copy_from_slice);
                 Some(rows)
             }
             Kind::Trailer => {
@@ -111,7 +113,7 @@ impl<R: Read> Reader<R> {
             return Err(Damage::LocalRow);
         }
         if Point::is_told_by(key) {
-            self.point.put(key.clone(), value.clone());
+            self.point.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
         }
         self.digest.add(key, value);
         self.last_key = Some(key.clone());

@@ -37,6 +37,9 @@ use crate::{
 /// The directory that a new file system contains.
 const LOST_AND_FOUND: &str = "lost+found";
 
+/// What a restore writes beside the identity.
+const FOLDERS: [&str; 2] = ["kv", "log"];
+
 /// The member whose directory is restored. It must later be started with the same settings.
 #[derive(Clone)]
 pub struct Target {
@@ -154,6 +157,12 @@ impl<'a> NewDirectory<'a> {
         identity::begin_restore(&RealVfs, &target.data_dir)?;
         let unfinished = Unfinished(target);
         Ok(Self { databases: target.open_databases()?, unfinished })
+    }
+
+    /// The identity is last, because until then it keeps a node from starting there.
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        let names = FOLDERS.into_iter().chain([identity::FILE]);
+        names.map(|name| self.unfinished.0.data_dir.join(name)).collect()
     }
 
     /// Makes the state in the database, which has `digest`, the beginning of a new cluster.
@@ -300,7 +309,7 @@ fn require_empty(dir: &Path) -> Result<(), Error> {
 /// Removes what a restore that failed has made, so that it can be repeated. What cannot be removed is refused by the next
 /// one, and by a node that is started there.
 fn clear(vfs: &dyn Vfs, dir: &Path) {
-    let removed = ["kv", "log"].into_iter().try_for_each(|part| remove_directory(&dir.join(part)));
+    let removed = FOLDERS.into_iter().try_for_each(|part| remove_directory(&dir.join(part)));
     if let Err(error) = removed.and_then(|()| identity::give_restore_up(vfs, dir)) {
         tracing::warn!(dir = %dir.display(), %error, "could not remove the files of a failed restore");
     }

@@ -125,6 +125,7 @@ needs! {
     "Cluster.StopArchive", v1::StopArchiveRequest, |_| all(&[Admin], "");
     "Cluster.FlushArchive", v1::FlushArchiveRequest, |_| all(&[Operate], "");
     "Cluster.ScrubArchive", v1::ScrubArchiveRequest, |_| all(&[Admin], "");
+    "Cluster.RepairArchive", v1::RepairArchiveRequest, |_| all(&[Admin], "");
     "Cluster.ChangeMembers", v1::ChangeMembersRequest, |r| all(&[Operate], "").named(describe(r.change.as_ref())).audited();
 
     "Access.LogIn", v1::LogInRequest, |_| Need::new(Rule::Nothing, "");

@@ -131,8 +131,6 @@ struct Known {
     has_listed: bool,
     /// Of the latest listing.
     problem: Option<Error>,
-    /// The newest base, or a record after it, is missing.
-    wants_base: bool,
 }
 
 impl Drop for Duty<'_> {
@@ -158,7 +156,7 @@ impl Duty<'_> {
             let may_report = self.known.lock().has_listed || !awaits_flush(&self.archiver.row());
             let reports = may_report && (began >= report_at || is_awaited && shipped == Shipped::All);
             if reports {
-                writer.check_manifest().await?;
+                writer.mend_manifest().await?;
             }
             let report = self.report(&writer, shipped, now_ms);
             drop(writer);
@@ -204,7 +202,6 @@ impl Duty<'_> {
         }
         let ArchiveReport { current_at_ms, scrubbed, deleted_to_ms, .. } = known.report;
         let mut report = ArchiveReport { current_at_ms, scrubbed, deleted_to_ms, ..writer.tip().report() };
-        report.needs_base |= known.wants_base;
         report.windows.drain(..report.windows.len().saturating_sub(WINDOWS_MAX));
         self.archiver.note(known.problem.as_ref());
         self.archiver.own.report.lock().insert(report).clone()
@@ -223,7 +220,7 @@ impl Duty<'_> {
         writer.expire().await?;
         let (row, tip, now_ms) = (self.archiver.row(), writer.tip(), raft.progress().borrow().clock_ms);
         let is_old = tip.base().is_none_or(|base| now_ms.saturating_sub(base.clock_ms) >= row.base_every_ms);
-        let is_due = is_old || tip.needs_base() || self.known.lock().wants_base;
+        let is_due = is_old || tip.needs_base() || tip.awaits_repair();
         // The view would be held until the backlog is shipped.
         let must_wait = || self.known.lock().is_catching_up || raft.database().is_held_back_by_views();
         if !is_due && row.scrub_wanted <= tip.manifest().scrubbed || must_wait() {
@@ -238,7 +235,6 @@ impl Duty<'_> {
         let (scrub, parts) = (base.scrub, base.write_noting(raft, self.archive, note).await?);
         self.writer.lock().await.finish_base(parts, scrub).await?;
         self.writes_base.store(false, Relaxed);
-        self.known.lock().wants_base = false;
         tracing::info!(new_parts = parts, "the archive has a new base");
         self.news.notify_one();
         Ok(())
@@ -246,8 +242,10 @@ impl Duty<'_> {
 
     /// A failure here must not stop the shipping: the bucket may only forbid deletions.
     async fn tidy(&self) -> Result<Infallible, Error> {
-        let retired =
-            |tip: &Tip| (tip.manifest().first_record, tip.manifest().scrubbed, tip.base().is_some());
+        let retired = |tip: &Tip| {
+            let has_sound_base = tip.base().is_some() && !tip.awaits_repair();
+            (tip.manifest().first_record, tip.manifest().scrubbed, has_sound_base)
+        };
         let mut previous = None;
         loop {
             let (tip, unfinished) = {
@@ -257,6 +255,13 @@ impl Duty<'_> {
             let tidied = self.archive.tidy(&tip, unfinished).await;
             // A late request of an earlier holder may create a retired object again, so each listing is repeated once.
             let is_settled = previous.replace(retired(&tip)) == previous && tidied.is_ok();
+            let costs_latest = match &tidied {
+                Ok(missing) => missing.as_ref().map(|(_, costs_latest)| *costs_latest),
+                Err(error) => matches!(error, Error::Object { .. }).then_some(false),
+            };
+            if let Some(costs_latest) = costs_latest {
+                self.writer.lock().await.note_damage(&tip, costs_latest).await?;
+            }
             self.note_tidied(&tip, tidied);
             let next = Instant::now() + if is_settled { TIDY_INTERVAL } else { TIDY_AGAIN };
             while Instant::now() < next && retired(self.writer.lock().await.tip()) == retired(&tip) {
@@ -270,11 +275,10 @@ impl Duty<'_> {
         known.has_listed = true;
         self.news.notify_one();
         let Ok(missing) = tidied.map_err(|error| known.problem = Some(error)) else { return };
-        known.wants_base = matches!(missing, Some((_, true)));
         // Without the newest base's list, retired parts were kept.
-        if !known.wants_base {
+        if !matches!(missing, Some((_, true))) {
             known.report.scrubbed = tip.manifest().scrubbed;
-            known.report.deleted_to_ms = tip.oldest_ms().unwrap_or(0);
+            known.report.deleted_to_ms = tip.erased_before_ms().unwrap_or(0);
         }
         known.problem = missing.map(|(error, _)| error);
     }

@@ -16,8 +16,8 @@ use super::{Archiver, REPORT_INTERVAL, RETRY_PAUSE, STEP_TIMEOUT, reported};
 /// A bucket that gives no response for this long is down, and the node serves without it.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-pub(super) const SUPERSEDED: &str = "this cluster is superseded: another one was promoted, or has taken its archive over. Do not start \
-    the node again, except with --archive-superseded serve and without clients, to salvage events that were not archived";
+const SUPERSEDED: &str = "this cluster is superseded: another one was promoted, or has taken its archive over. Do not start \
+    the node again, except with --archive-superseded serve and without clients, for `tidemark archive salvage`";
 
 enum Finding {
     /// The node knows its fate, and has acted on it.
@@ -28,11 +28,16 @@ enum Finding {
 }
 
 impl Archiver {
-    /// Tells `admit` whether the node may serve, from its recovery on.
+    /// Tells `admit` whether the node may serve, from its recovery on. While it may not, it decides nothing by itself either, even if
+    /// it serves all the same.
     pub(crate) async fn guard(&self, admit: impl Fn(bool)) -> Infallible {
+        let admit = |may_serve: bool| {
+            self.router.write_path().hold_decisions(!may_serve);
+            admit(may_serve);
+        };
         // Such a cluster may be what is left of a site that has lost all its disks.
-        let mut may_be_wiped =
-            Timeline::read(&*self.raft.database()).is_ok_and(|own| own.ancestors().is_empty());
+        let mut may_be_wiped = !self.serves_if_superseded()
+            && Timeline::read(&*self.raft.database()).is_ok_and(|own| own.ancestors().is_empty());
         let mut doubted = None;
         loop {
             match self.consult(&self.row(), may_be_wiped).await {
@@ -40,7 +45,13 @@ impl Archiver {
                 Finding::Unreachable => {}
                 Finding::Unreadable(..) if seeded!(ServesInDoubt) => {}
                 Finding::Unreadable(number, error) => {
-                    if doubted.replace(number).is_none() {
+                    let is_news = doubted.replace(number).is_none();
+                    if is_news && self.serves_if_superseded() {
+                        tracing::warn!(
+                            "the node fires no deadline and removes nothing, because it cannot tell whether its cluster is superseded: \
+                             {error}. Repair that; or, if no other site serves, run `tidemark archive stop`"
+                        );
+                    } else if is_news {
                         tracing::error!(
                             "the node takes no requests, because it cannot tell whether its cluster is superseded: {error}. Repair \
                              that; or, if no other site serves, start it with --archive-superseded serve"
@@ -59,7 +70,7 @@ impl Archiver {
                 }
                 doubted = None;
             }
-            if self.row().state() == ArchiveState::Superseded || self.own.exit.borrow().is_some() {
+            if self.is_superseded(&self.row()) || self.own.exit.borrow().is_some() {
                 admit(false);
                 sleep(RETRY_PAUSE).await;
                 continue;
@@ -67,8 +78,9 @@ impl Archiver {
             admit(true);
             // A writer that reports has not collided with a successor.
             let mut seen = self.row();
-            while let Ok(row) =
-                timeout(2 * REPORT_INTERVAL, self.row_with(|row| row.report != seen.report)).await
+            while let Ok(row) = timeout(2 * REPORT_INTERVAL, self.row_with(|row| *row != seen)).await
+                && row.state() == ArchiveState::Started
+                && row.token == seen.token
             {
                 seen = row;
             }
@@ -77,18 +89,22 @@ impl Archiver {
 
     async fn consult(&self, row: &ArchiveRow, may_be_wiped: bool) -> Finding {
         let is_started = row.state() == ArchiveState::Started;
-        let archive = self.own.archive.get().filter(|_| is_started || may_be_wiped && row.timeline == 0);
+        let is_stopped = row.state() == ArchiveState::Stopped;
+        let must_ask = is_started || is_stopped || may_be_wiped && row.timeline == 0;
+        let archive = self.own.archive.get().filter(|_| must_ask && !self.is_superseded(row));
         let Some(archive) = archive.map(|archive| archive.with_patience(PATIENCE)) else {
             return Finding::Known;
         };
         if !archive.responds().await {
-            return Finding::Unreachable;
+            return if is_stopped { Finding::Known } else { Finding::Unreachable };
         }
         let identity = self.reads.cluster_identity().to_string();
         match archive.tip_for(&identity, row).await {
-            Ok(tip) if is_started => drop(self.check_owner(tip, row).await),
+            Ok(tip) if is_started || is_stopped => drop(self.check_owner(tip, row).await),
             Ok(tip) => self.check_not_wiped(&archive, &tip).await,
             Err(Error::Empty) => {}
+            // An archive is also stopped because its key or its objects are lost, so only a successor that is seen counts.
+            Err(_) if is_stopped => {}
             // A record that is listed but refused may be under a key of the bucket that only the successor has.
             Err(Error::Store { action, source, .. })
                 if action == "list" || source.kind() != ErrorKind::PermissionDenied =>
@@ -145,9 +161,11 @@ impl Archiver {
             }
         };
         let mut exit = self.own.exit.subscribe();
+        let mut found = self.own.superseded.subscribe();
         tokio::select! {
             biased;
             Ok(why) = exit.wait_for(Option::is_some) => why.clone().unwrap_or_default(),
+            Ok(_) = found.wait_for(Option::is_some) => SUPERSEDED.to_owned(),
             () = recorded => SUPERSEDED.to_owned(),
         }
     }

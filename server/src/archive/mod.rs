@@ -3,10 +3,14 @@
 mod audit;
 mod duty;
 mod fence;
+mod flush;
 mod policy;
 
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -71,6 +75,10 @@ pub(crate) struct Own {
     report: Mutex<Option<ArchiveReport>>,
     /// Why the node must exit, unless the replicated state says that.
     exit: watch::Sender<Option<String>>,
+    /// The token of a timeline that another cluster has ended, if the replicated state does not say that.
+    superseded: watch::Sender<Option<u64>>,
+    /// `archive.superseded = "serve"`.
+    serves_if_superseded: AtomicBool,
 }
 
 /// The last record that the cluster is known to have written.
@@ -100,6 +108,20 @@ impl Archiver {
         self.raft.archive().borrow().clone()
     }
 
+    /// From now on, this node serves whatever the archive says.
+    pub(crate) fn serve_if_superseded(&self) {
+        self.own.serves_if_superseded.store(true, Relaxed);
+    }
+
+    pub(crate) fn serves_if_superseded(&self) -> bool {
+        self.own.serves_if_superseded.load(Relaxed)
+    }
+
+    /// Whether this node knows that another cluster has ended the timeline of `row`.
+    fn is_superseded(&self, row: &ArchiveRow) -> bool {
+        row.state() == ArchiveState::Superseded || *self.own.superseded.borrow() == Some(row.token)
+    }
+
     /// Empty if there is none.
     pub(crate) fn problem(&self) -> String {
         if self.row().state() == ArchiveState::Started {
@@ -121,10 +143,11 @@ impl Archiver {
     ) -> Option<v1::ArchiveStatus> {
         let row = self.row();
         let scrubbing = pending_scrub(&row) > 0;
+        let state = if self.is_superseded(&row) { ArchiveState::Superseded } else { row.state() };
         let report = row.report.into_iter().chain(reports).max_by_key(|report| report.record);
         let report = report.unwrap_or(ArchiveReport { needs_base: true, ..ArchiveReport::default() });
         (row.timeline > 0).then(|| v1::ArchiveStatus {
-            state: row.state,
+            state: state.into(),
             timeline: row.timeline,
             keep_ms: row.keep_ms,
             base_every_ms: row.base_every_ms,
@@ -178,9 +201,13 @@ impl Archiver {
             if tip.timeline().cluster_identity.starts_with(&known) { self.identity().await } else { known };
         let owned = tip.check_owner(&identity, row);
         if let Err(Error::Superseded(_)) = owned {
+            self.router.write_path().hold_decisions(true);
             let event = ArchiveEvent::Superseded { token: row.token };
-            if self.record(event, Bytes::new(), Instant::now() + STEP_TIMEOUT).await.is_err() {
-                self.own.exit.send_replace(Some(fence::SUPERSEDED.to_owned()));
+            // The event has no effect on a stopped archive, so there each member finds out for itself.
+            let is_recorded = row.state() == ArchiveState::Started
+                && self.record(event, Bytes::new(), Instant::now() + STEP_TIMEOUT).await.is_ok();
+            if !is_recorded {
+                self.own.superseded.send_replace(Some(row.token));
             }
         }
         owned.map(|()| tip)

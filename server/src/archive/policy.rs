@@ -1,11 +1,10 @@
-//! What operators ask of the archive: to start, and to flush.
+//! What operators ask of the archive: to start, and which points it has.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use tidemark_proto::{
     ApiError,
-    record::ArchiveProgress,
     text::{archive as text, figures::counted},
     v1,
 };
@@ -120,7 +119,7 @@ impl Archiver {
     }
 
     /// The current row, if the archive is started.
-    async fn started(&self, deadline: Instant) -> Result<ArchiveRow, ApiError> {
+    pub(super) async fn started(&self, deadline: Instant) -> Result<ArchiveRow, ApiError> {
         self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
         require_started(self.row())
     }
@@ -130,28 +129,13 @@ impl Archiver {
         let row = self.started(deadline).await?;
         Ok(in_time(self.survey(&row), deadline).await?.windows().into_iter().map(Into::into).collect())
     }
-
-    /// Returns the latest restorable time.
-    pub(crate) async fn flush(&self, deadline: Instant) -> Result<u64, ApiError> {
-        let token = self.started(deadline).await?.token;
-        // That is the request's own entry at the latest, so even in an idle cluster the window reaches the time of the call.
-        let wanted_index = self.raft.progress().borrow().index() + 1;
-        self.submit(ArchiveProgress { token, wanted_index, ..ArchiveProgress::default() }, deadline).await?;
-        let flushed = self.row_with(|row| {
-            row.state() != ArchiveState::Started
-                || row
-                    .report
-                    .as_ref()
-                    .is_some_and(|report| report.index >= wanted_index && !report.needs_base)
-        });
-        let row =
-            require_started(timeout_at(deadline, flushed).await.map_err(|_| ApiError::DeadlineExceeded)?)?;
-        Ok(row.report.unwrap_or_default().windows.last().map_or(0, |window| window.to_ms))
-    }
 }
 
 /// The cause must reach the client before its own deadline.
-async fn in_time<T>(work: impl Future<Output = Result<T, Error>>, deadline: Instant) -> Result<T, ApiError> {
+pub(super) async fn in_time<T>(
+    work: impl Future<Output = Result<T, Error>>,
+    deadline: Instant,
+) -> Result<T, ApiError> {
     let done = timeout_at(deadline - deadline.saturating_duration_since(Instant::now()) / 10, work).await;
     let late = |_| {
         ApiError::invalid(
@@ -162,7 +146,7 @@ async fn in_time<T>(work: impl Future<Output = Result<T, Error>>, deadline: Inst
     done.map_err(late)?.map_err(|error| ApiError::invalid("archive", error.to_string()))
 }
 
-fn require_started(row: ArchiveRow) -> Result<ArchiveRow, ApiError> {
+pub(super) fn require_started(row: ArchiveRow) -> Result<ArchiveRow, ApiError> {
     match row.state() {
         ArchiveState::Started => Ok(row),
         ArchiveState::Superseded => {

@@ -1,9 +1,9 @@
 //! Erasures and their reports as clients see them.
 
-use tidemark_proto::{ApiError, query_text::name_text, v1};
+use tidemark_proto::{ApiError, query_text::name_text, text::figures::grouped, v1};
 use tidemark_state_machine::catalog::archive::{ArchiveRow, ArchiveState};
 use tidemark_state_machine::erasure::{
-    Counts, DATA, ErasureRow, ErasureState, METADATA, PlanError, Report, time_of,
+    Counts, DATA, ErasureRow, ErasureState, METADATA, PlanError, Report, SEARCHED_MAX, time_of,
 };
 
 use super::{errors, event::timestamp};
@@ -89,6 +89,13 @@ pub(crate) fn to_response(
     mut warnings: Vec<String>,
 ) -> v1::EraseResponse {
     warnings.extend(report.skips_other_events.then(|| NOT_SEARCHED.to_owned()));
+    warnings.extend(report.skips_values.then(|| {
+        format!(
+            "this report has searched for only {} of the removed values, so it may lack places that keep the others: to find all, \
+             erase in several parts",
+            grouped(SEARCHED_MAX as u64)
+        )
+    }));
     let removed = report.removed.iter().map(|(name, counted)| v1::RemovedField {
         name: shown(name),
         events: counted.events,

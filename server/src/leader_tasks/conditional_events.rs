@@ -80,6 +80,9 @@ enum Remaining {
 
 impl LeaderTask for ConditionalEvents {
     async fn round(&mut self, term: &mut Term) -> ControlFlow<()> {
+        if !term.may_decide(&self.checker.write_path).await {
+            return ControlFlow::Continue(());
+        }
         let mut ended_waits = self.checker.raft.ended_waits();
         ended_waits.mark_unchanged();
         if term.number != self.term {

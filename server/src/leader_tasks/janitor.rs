@@ -36,6 +36,9 @@ struct Janitor {
 impl LeaderTask for Janitor {
     async fn round(&mut self, term: &mut Term) -> ControlFlow<()> {
         tokio::time::sleep(ROUND_PAUSE).await;
+        if !term.may_decide(&self.write_path).await {
+            return ControlFlow::Continue(());
+        }
         let (mut leading, mut left_rows) = (self.write_path.leading(), self.raft.left_rows());
         left_rows.mark_unchanged();
         // Events go for good only after other members have confirmed the time that this node stamps.

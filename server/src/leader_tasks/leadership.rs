@@ -5,6 +5,8 @@ use std::ops::ControlFlow;
 use tidemark_raft::Leadership;
 use tokio::sync::watch;
 
+use crate::write_path::WritePath;
+
 /// Work that a node repeats while it leads.
 pub(crate) trait LeaderTask {
     /// Does the work once and waits until more is due. `Break` ends the task for good.
@@ -22,6 +24,15 @@ impl Term {
     pub(crate) async fn ended(&mut self) {
         let leading = Leadership::Ready { term: self.number };
         let _ = self.leadership.wait_for(|now| *now != leading).await;
+    }
+
+    /// Waits until this node may decide and remove by itself. False: the leadership has ended first.
+    pub(crate) async fn may_decide(&mut self, write_path: &WritePath) -> bool {
+        tokio::select! {
+            biased;
+            () = write_path.may_decide() => true,
+            () = self.ended() => false,
+        }
     }
 }
 

@@ -58,7 +58,10 @@ struct Trimmer {
 }
 
 impl LeaderTask for Trimmer {
-    async fn round(&mut self, _: &mut Term) -> ControlFlow<()> {
+    async fn round(&mut self, term: &mut Term) -> ControlFlow<()> {
+        if !term.may_decide(&self.write_path).await {
+            return ControlFlow::Continue(());
+        }
         let trims = self.plan().await.unwrap_or_else(|fault| {
             tracing::error!(%fault, "cannot find the events that retention removes");
             Vec::new()

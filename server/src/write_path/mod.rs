@@ -32,7 +32,10 @@ pub use sequencer::{Options as SequencerOptions, Sequencer, SequencerStats, Unst
 use std::sync::Arc;
 
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_state_machine::{AppendOutcome, AppendRejection, command::AppendRequest, read::HistoryCheck};
+use tidemark_state_machine::{
+    AppendOutcome, AppendRejection, catalog::archive::ArchiveState, command::AppendRequest,
+    read::HistoryCheck,
+};
 use tokio::{sync::watch, time::Instant};
 
 use self::{
@@ -59,6 +62,7 @@ struct Inner {
     history: HistoryChecker,
     quotas: Quotas,
     telemetry: Arc<RequestTelemetry>,
+    holds_decisions: watch::Sender<bool>,
 }
 
 impl WritePath {
@@ -81,7 +85,28 @@ impl WritePath {
     ) -> Self {
         let history = HistoryChecker::start(raft.clone(), environment, sequencer.clone(), options);
         let quotas = Quotas::new(environment.clone());
-        Self { inner: Arc::new(Inner { raft, sequencer, history, quotas, telemetry }) }
+        let holds_decisions = watch::Sender::new(false);
+        Self { inner: Arc::new(Inner { raft, sequencer, history, quotas, telemetry, holds_decisions }) }
+    }
+
+    /// While this is set, the node as a leader decides no conditional event and removes nothing. Another cluster may have replaced
+    /// this one, and may know facts that this one lacks.
+    pub fn hold_decisions(&self, holds: bool) {
+        self.inner.holds_decisions.send_if_modified(|held| std::mem::replace(held, holds) != holds);
+    }
+
+    /// Waits until decisions are not [held](Self::hold_decisions), and the cluster is not known to be superseded.
+    pub(crate) async fn may_decide(&self) {
+        let mut holds = self.inner.holds_decisions.subscribe();
+        let mut archive = self.inner.raft.archive();
+        while *holds.borrow_and_update() || archive.borrow_and_update().state() == ArchiveState::Superseded {
+            // Both senders live as long as `self`.
+            tokio::select! {
+                biased;
+                _ = holds.changed() => {}
+                _ = archive.changed() => {}
+            }
+        }
     }
 
     pub(crate) fn telemetry(&self) -> &Arc<RequestTelemetry> {

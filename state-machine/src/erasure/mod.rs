@@ -30,3 +30,4 @@ pub use plan::{MATCHES_MAX, Pass, Plan, PlanError, Planner, Request};
 pub use report::{Counts, RemovedName, Report};
 pub use scope::{FindMissed, OtherNames};
 pub use selection::{DATA, Field, ID, METADATA, Selection, covers, overlap};
+pub use values::SEARCHED_MAX;

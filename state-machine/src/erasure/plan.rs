@@ -205,6 +205,7 @@ impl Planner {
             kept.search_matches(view, boundary, &self.scope, &matches)?;
             kept.search_names(view, boundary)?;
             report.skips_other_events = kept.has_values() && !searches_others;
+            report.skips_values = self.values.has_unsearched();
             if kept.has_values() && searches_others {
                 kept.search_other_events(view, boundary, &matches, budget)?;
             }

@@ -42,6 +42,8 @@ pub struct Report {
     pub would_store: BTreeSet<&'static str>,
     /// The events that do not match were not searched, so `kept` lacks them.
     pub skips_other_events: bool,
+    /// It removes more than [`SEARCHED_MAX`](super::SEARCHED_MAX) values, so `kept` lacks the places of the others.
+    pub skips_values: bool,
 }
 
 impl Report {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use aho_corasick::AhoCorasick;
+use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use xxhash_rust::xxh64::xxh64;
 
 use super::report::shortened;
@@ -10,7 +10,12 @@ use crate::query::{Decimal, Tag, Value};
 
 /// Shorter values occur in other strings by chance, and longer ones are hardly copied whole.
 const SEARCHED_LENGTHS: std::ops::RangeInclusive<usize> = 4..=256;
-const SEARCHED_MAX: usize = 10_000;
+
+/// How many values a report searches for.
+pub const SEARCHED_MAX: usize = 10_000;
+
+/// Up to this many bytes of values get the fastest automaton, which takes up to 1 KiB for each.
+const DFA_BYTES_MAX: usize = 64 << 10;
 
 /// Shorter numbers are equal by chance: one person's quantity is another's order.
 const DISTINCTIVE_NUMBER_BYTES: usize = 8;
@@ -21,6 +26,8 @@ pub(super) struct RemovedValues {
     /// Of name and value, unless the value is a distinctive string.
     named: BTreeSet<u64>,
     searched: BTreeSet<String>,
+    /// A value was not added to `searched`, because that was full.
+    has_unsearched: bool,
 }
 
 impl RemovedValues {
@@ -32,10 +39,18 @@ impl RemovedValues {
         }
         if let Value::Text(text) | Value::Number(text) = value
             && SEARCHED_LENGTHS.contains(&text.len())
-            && self.searched.len() < SEARCHED_MAX
         {
-            self.searched.insert(text.to_string());
+            if self.searched.len() < SEARCHED_MAX {
+                self.searched.insert(text.to_string());
+            } else if !self.searched.contains(&**text) {
+                self.has_unsearched = true;
+            }
         }
+    }
+
+    /// Whether there are more values than the [searcher](Self::searcher) finds.
+    pub(super) fn has_unsearched(&self) -> bool {
+        self.has_unsearched
     }
 
     pub(super) fn count(&self) -> usize {
@@ -56,8 +71,13 @@ impl RemovedValues {
 
     /// Finds them within other strings.
     pub(super) fn searcher(&self) -> AhoCorasick {
+        let bytes: usize = self.searched.iter().map(String::len).sum();
+        let kind = if bytes <= DFA_BYTES_MAX { AhoCorasickKind::DFA } else { AhoCorasickKind::ContiguousNFA };
         AhoCorasick::builder()
             .ascii_case_insensitive(true)
+            .kind(Some(kind))
+            // It looks for rare bytes, and those of an id or a number are in every event.
+            .prefilter(false)
             .build(&self.searched)
             .expect("their size is far below its limits")
     }

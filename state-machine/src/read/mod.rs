@@ -247,3 +247,9 @@ pub fn tracked_position(
 ) -> Result<Option<u64>, Fault> {
     tracking::position(source, boundary, source_name)
 }
+
+/// If `write_id` is that of a conditional event that has happened: the first event id of the save that scheduled it.
+pub fn scheduled_by(source: &(impl Read + ?Sized), write_id: &WriteId) -> Result<Option<EventId>, Fault> {
+    let first = write_id.first_event();
+    crate::write_contexts::scheduled_by(source, first.boundary, first.position())
+}

@@ -935,6 +935,10 @@ pub struct GetWriteContextResponse {
     /// Names whose comparisons an erasure has replaced by `exists`, in the observations of this page.
     #[prost(string, repeated, tag = "4")]
     pub erased_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If the save is a conditional event that has happened: the first `prepare_position` or handle of the save that scheduled it.
+    /// Otherwise 0.
+    #[prost(uint64, tag = "5")]
+    pub scheduled_by: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetWriteResultRequest {
@@ -7075,6 +7079,9 @@ pub struct MemberInfo {
     /// The last committed entry that it has had for five seconds, or since before its start. 0: none, or its release does not report it.
     #[prost(uint64, tag = "52")]
     pub old_committed_index: u64,
+    /// It has `archive.superseded = "serve"`, so a promotion or a take-over does not stop it.
+    #[prost(bool, tag = "53")]
+    pub serves_if_superseded: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replication {
@@ -7303,12 +7310,13 @@ pub struct ArchiveStatus {
     #[prost(uint64, tag = "6")]
     pub lag_ms: u64,
     /// What can be restored, oldest first. There is a gap between two windows of one timeline. A cluster reports the latest 32.
+    /// Points that damage may have cost are left out.
     #[prost(message, repeated, tag = "7")]
     pub windows: ::prost::alloc::vec::Vec<ArchiveWindow>,
     /// The time of the timeline's newest base. 0: it has none.
     #[prost(uint64, tag = "8")]
     pub base_at_ms: u64,
-    /// New appends cannot be restored until a base is complete: the first of the timeline, or the first after a gap.
+    /// New appends cannot be restored until a base is complete: the first of the timeline, or the first after a gap or damage.
     #[prost(bool, tag = "9")]
     pub needs_base: bool,
     /// The gaps of this timeline that have not expired.
@@ -7396,6 +7404,20 @@ pub struct ScrubArchiveResponse {
     /// The restore points that are deleted.
     #[prost(message, repeated, tag = "2")]
     pub lost: ::prost::alloc::vec::Vec<ArchiveWindow>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RepairArchiveRequest {
+    /// Needed only if the newest records are damaged. The repair then gives up the points that depend on them.
+    #[prost(bool, tag = "1")]
+    pub confirm: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RepairArchiveResponse {
+    /// The times between which the repaired archive can be restored.
+    #[prost(uint64, tag = "1")]
+    pub restorable_from_ms: u64,
+    #[prost(uint64, tag = "2")]
+    pub restorable_to_ms: u64,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -7865,7 +7887,8 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("tidemark.v1.Cluster", "StopArchive"));
             self.inner.unary(req, path, codec).await
         }
-        /// Waits until everything that was acknowledged before the call can be restored from the archive.
+        /// Waits until everything that was acknowledged before the call can be restored from the archive. It looks for the objects that
+        /// this needs, and does not read them.
         pub async fn flush_archive(
             &mut self,
             request: impl tonic::IntoRequest<super::FlushArchiveRequest>,
@@ -7913,6 +7936,32 @@ pub mod cluster_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tidemark.v1.Cluster", "ScrubArchive"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Takes a base that shares no object with earlier ones, and then waits as `FlushArchive` does. Earlier points are no longer
+        /// reported as restorable. Safe to repeat.
+        pub async fn repair_archive(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RepairArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RepairArchiveResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tidemark.v1.Cluster/RepairArchive",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tidemark.v1.Cluster", "RepairArchive"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -8014,7 +8063,8 @@ pub mod cluster_server {
             tonic::Response<super::StopArchiveResponse>,
             tonic::Status,
         > { drop(request); Err(tonic::Status::unimplemented("")) }
-        /// Waits until everything that was acknowledged before the call can be restored from the archive.
+        /// Waits until everything that was acknowledged before the call can be restored from the archive. It looks for the objects that
+        /// this needs, and does not read them.
         async fn flush_archive(
             &self,
             request: tonic::Request<super::FlushArchiveRequest>,
@@ -8028,6 +8078,15 @@ pub mod cluster_server {
             request: tonic::Request<super::ScrubArchiveRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ScrubArchiveResponse>,
+            tonic::Status,
+        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        /// Takes a base that shares no object with earlier ones, and then waits as `FlushArchive` does. Earlier points are no longer
+        /// reported as restorable. Safe to repeat.
+        async fn repair_archive(
+            &self,
+            request: tonic::Request<super::RepairArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RepairArchiveResponse>,
             tonic::Status,
         > { drop(request); Err(tonic::Status::unimplemented("")) }
     }
@@ -8673,6 +8732,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ScrubArchiveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tidemark.v1.Cluster/RepairArchive" => {
+                    #[allow(non_camel_case_types)]
+                    struct RepairArchiveSvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::RepairArchiveRequest>
+                    for RepairArchiveSvc<T> {
+                        type Response = super::RepairArchiveResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RepairArchiveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::repair_archive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RepairArchiveSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14006,6 +14110,10 @@ pub struct EraseRequest {
     /// Only the renames of `schemas` count, so the replay takes the same names as the original.
     #[prost(bool, tag = "11")]
     pub only_given_schemas: bool,
+    /// For a dry run with an `id`, which only checks that it could be confirmed: if an index serves the query, the events that do not
+    /// match are not searched for copies.
+    #[prost(bool, tag = "12")]
+    pub skip_copies: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EraseResponse {

@@ -199,6 +199,10 @@ impl Unary for v1::ScrubArchiveRequest {
     const PATH: &str = "/tidemark.v1.Cluster/ScrubArchive";
     type Response = v1::ScrubArchiveResponse;
 }
+impl Unary for v1::RepairArchiveRequest {
+    const PATH: &str = "/tidemark.v1.Cluster/RepairArchive";
+    type Response = v1::RepairArchiveResponse;
+}
 impl Unary for v1::ListLeasesRequest {
     const PATH: &str = "/tidemark.v1.Leases/ListLeases";
     type Response = v1::ListLeasesResponse;

@@ -937,6 +937,9 @@ pub struct DescribeResponse {
     /// As in `tidemark.v1.MemberInfo`.
     #[prost(uint64, tag = "46")]
     pub old_committed_index: u64,
+    /// As in `tidemark.v1.MemberInfo`.
+    #[prost(bool, tag = "47")]
+    pub serves_if_superseded: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberReplication {

@@ -1974,7 +1974,7 @@ pub struct ArchiveReport {
     /// The latest scrub of the archive whose deletions are finished.
     #[prost(uint64, tag = "9")]
     pub scrubbed: u64,
-    /// No object has a state or an entry from before this time.
+    /// No object has the values of an erasure that was finished before this time.
     #[prost(uint64, tag = "10")]
     pub deleted_to_ms: u64,
 }
@@ -2127,6 +2127,10 @@ pub struct ArchiveManifest {
     /// The parts that a base which is not complete has so far. The next writer reuses them.
     #[prost(message, optional, tag = "9")]
     pub unfinished: ::core::option::Option<UnfinishedBase>,
+    /// Bases of earlier records may be damaged, or be followed by a damaged record. No later base reuses their parts. A writer of a
+    /// release without repairs drops this field.
+    #[prost(uint64, tag = "10")]
+    pub doubted_before: u64,
 }
 /// Names an `ArchivePartList` that has only `parts`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -62,9 +62,28 @@ impl Api {
         self.reads.serving(deadline).await?;
         tokio::select! {
             biased;
-            flushed = self.archiver.flush(deadline) => Ok(v1::FlushArchiveResponse { restorable_to_ms: flushed? }),
+            flushed = Box::pin(self.archiver.flush(deadline)) => Ok(v1::FlushArchiveResponse { restorable_to_ms: flushed? }),
             () = self.reads.shutting_down() => Err(ApiError::Stopping),
         }
+    }
+
+    /// Takes a base that shares no object with earlier ones, and waits until the present can be restored from it.
+    ///
+    /// # Errors
+    ///
+    /// [`ApiError`], also if the archive is not started, or if the repair would give up restore points without `confirm`.
+    pub async fn repair_archive(
+        &self,
+        request: v1::RepairArchiveRequest,
+        deadline: Instant,
+    ) -> Result<v1::RepairArchiveResponse, ApiError> {
+        self.reads.serving(deadline).await?;
+        let window = tokio::select! {
+            biased;
+            repaired = Box::pin(self.archiver.repair(request.confirm, deadline)) => repaired?,
+            () = self.reads.shutting_down() => return Err(ApiError::Stopping),
+        };
+        Ok(v1::RepairArchiveResponse { restorable_from_ms: window.from_ms, restorable_to_ms: window.to_ms })
     }
 
     /// Requests a scrub of the members and of the archive.

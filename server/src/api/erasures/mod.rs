@@ -89,7 +89,7 @@ impl Api {
         let (own, message) = (Arc::clone(&schemas), request.clone());
         let planner =
             self.environment.blocking(move || renames::erasure_planner(valid, &own, &message)).await?;
-        let pass = match (known.is_some() || request.release_all, request.confirm) {
+        let pass = match (known.is_some() || request.release_all, request.confirm || request.skip_copies) {
             (true, _) => Pass::Repeat,
             (false, false) => Pass::DryRun,
             (false, true) => Pass::Confirmation,

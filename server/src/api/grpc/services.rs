@@ -272,6 +272,7 @@ service! {
         stop_archive(StopArchiveRequest) -> StopArchiveResponse = api.stop_archive(request, deadline);
         flush_archive(FlushArchiveRequest) -> FlushArchiveResponse = api.flush_archive(request, deadline);
         scrub_archive(ScrubArchiveRequest) -> ScrubArchiveResponse = api.scrub_archive(request, deadline);
+        repair_archive(RepairArchiveRequest) -> RepairArchiveResponse = api.repair_archive(request, deadline);
         change_members(ChangeMembersRequest) -> ChangeMembersResponse = api.change_members(request, deadline);
     }
 

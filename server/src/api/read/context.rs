@@ -2,7 +2,7 @@
 
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{ConditionalEvent, WriteContext, conditional::conditional_event, read};
-use tidemark_storage::{Read, tables};
+use tidemark_storage::{EventId, Read, tables};
 use tokio::time::Instant;
 
 use crate::{
@@ -21,9 +21,12 @@ impl Api {
         request: v1::GetWriteContextRequest,
         deadline: Instant,
     ) -> Result<v1::GetWriteContextResponse, ApiError> {
-        let (context, state) = match request.handle {
+        let (context, scheduled_by, state) = match request.handle {
             0 => self.context_of_save(&request, deadline).await?,
-            _ => self.context_of_pending(&request, deadline).await?,
+            _ => self
+                .context_of_pending(&request, deadline)
+                .await
+                .map(|(context, state)| (context, 0, state))?,
         };
         let messages = context.iter().flat_map(WriteContext::iter).map(observation_to_message);
         let (observations, next_index) =
@@ -31,7 +34,13 @@ impl Api {
         let page = request.from_index as usize..request.from_index as usize + observations.len();
         let erased_fields =
             context.map(|context| Vec::from_iter(context.erased_names(page))).unwrap_or_default();
-        Ok(v1::GetWriteContextResponse { observations, erased_fields, next_index, read_state: Some(state) })
+        Ok(v1::GetWriteContextResponse {
+            observations,
+            erased_fields,
+            next_index,
+            scheduled_by,
+            read_state: Some(state),
+        })
     }
 
     async fn context_of_pending(
@@ -49,11 +58,12 @@ impl Api {
         Ok((Some(event.fire_if), state))
     }
 
+    /// Also returns the id of the save that has scheduled this one, or 0.
     async fn context_of_save(
         &self,
         request: &v1::GetWriteContextRequest,
         deadline: Instant,
-    ) -> Result<(Option<WriteContext>, v1::ReadState), ApiError> {
+    ) -> Result<(Option<WriteContext>, u64, v1::ReadState), ApiError> {
         let (write_id, level) = validate::get_write_context(request, &self.limits)?;
         let found = self.reads.read(&request.boundary, level, deadline, move |snapshot, _| {
             let context = read::write_context(snapshot, &write_id)?;
@@ -61,11 +71,13 @@ impl Api {
                 let first = tables::event_key(&write_id.first_event());
                 Read::get(snapshot, &first)?.is_some()
             };
-            Ok(is_known.then_some(context))
+            let scheduled_by = read::scheduled_by(snapshot, &write_id)?.map_or(0, EventId::get);
+            Ok(is_known.then_some((context, scheduled_by)))
         });
-        let (context, state) = found.await?;
+        let (known, state) = found.await?;
         let missing = || ApiError::NotFound { what: format!("append {}", request.write_id) };
-        Ok((context.ok_or_else(missing)?, state))
+        let (context, scheduled_by) = known.ok_or_else(missing)?;
+        Ok((context, scheduled_by, state))
     }
 
     /// How far a source has been taken over into a boundary.

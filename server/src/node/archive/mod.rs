@@ -85,12 +85,13 @@ pub fn attach(
 ) -> (impl Future<Output = String> + use<>, impl Future<Output = ()> + use<>) {
     api.archiver().raft.limit_held_bytes(config.archive.max_log_bytes);
     archive.into_iter().for_each(|archive| api.use_archive(archive.at_site(founders(config))));
-    let exiting = (config.archive.superseded == Superseded::Exit).then(|| Arc::clone(api.archiver()));
-    let guarding = exiting.clone();
-    let superseded = async move {
-        let Some(archiver) = exiting else { return pending().await };
-        archiver.superseded().await
-    };
+    let serves_anyway = config.archive.superseded == Superseded::Serve;
+    if serves_anyway {
+        api.archiver().serve_if_superseded();
+    }
+    let exiting = Arc::clone(api.archiver());
+    let guarding = Arc::clone(api.archiver());
+    let superseded = async move { if serves_anyway { pending().await } else { exiting.superseded().await } };
     let admit = move |may_serve| {
         let wanted = if may_serve { Readiness::Serving } else { Readiness::Recovering };
         let has_changed = readiness
@@ -100,8 +101,10 @@ pub fn attach(
         }
     };
     let serve = async move {
-        let Some(archiver) = guarding else { return admit(true) };
-        match archiver.guard(admit).await {}
+        if serves_anyway {
+            admit(true);
+        }
+        match guarding.guard(|may_serve| admit(may_serve || serves_anyway)).await {}
     };
     (superseded, serve)
 }

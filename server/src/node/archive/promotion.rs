@@ -43,6 +43,8 @@ pub struct Promoted {
     pub ended_cluster: String,
     pub undone_erasures: Vec<String>,
     pub warnings: Vec<String>,
+    /// An earlier command has promoted the site, and this one has changed nothing.
+    pub was_done: bool,
 }
 
 /// Promotes the standbys that have `config`. It looks for one of them in `data_dir`.
@@ -57,6 +59,9 @@ pub async fn promote(
     let file = if is_standby { read_standby_file(&config.data_dir)? } else { None };
     let recent = file.as_ref().and_then(|file| file.cursor.as_ref()).map_or(0, |cursor| cursor.record);
     let mut tip = archive.tip(recent).await.map_err(with_last_resort)?;
+    if let Some(promoted) = earlier_promotion(&tip, founders(config), file.as_ref(), wanted.timeline) {
+        return Ok(promoted);
+    }
     let archive = archive.with_patience(PATIENCE).at_site(founders(config));
     let accept = |tip: &Tip| match undone_erasures(tip)?.first() {
         Some(first) if !wanted.undo_erasures => Err(refused(format!(
@@ -76,7 +81,15 @@ pub async fn promote(
     let mut warnings = Vec::new();
     if !wanted.force && !seeded!(PromotesUnchecked) {
         let unchecked = format!("there is no standby in {dir}, so nothing shows that a site would take over");
-        if !is_standby && (directory.is_ok_and(|member| member.is_some()) || may_run && wanted.confirm) {
+        let is_member = directory.is_ok_and(|member| member.is_some());
+        if is_member && is_own {
+            return Err(refused(format!(
+                "{dir} belongs to the cluster that has timeline {}, which a promotion would stop: run this where a standby of \
+                 another site runs, with its configuration",
+                ended.id
+            )));
+        }
+        if !is_standby && (is_member || may_run && wanted.confirm) {
             return Err(refused(format!(
                 "{unchecked}, and {wrote}: run this where a standby runs, or add --force"
             )));
@@ -113,6 +126,34 @@ pub async fn promote(
         ended_cluster: text::owner(&ended),
         undone_erasures: undone_erasures(&tip)?,
         warnings,
+        was_done: false,
+    })
+}
+
+/// The result of the promotion that has begun the newest timeline, if this command repeats it. A standby that has come too late
+/// for that promotion needs another one.
+fn earlier_promotion(
+    tip: &Tip,
+    founders: [u8; 16],
+    standby: Option<&StandbyFile>,
+    named: Option<u64>,
+) -> Option<Promoted> {
+    let [.., ended, newest] = &*tip.manifest().timelines else { return None };
+    let promotion = newest.promotion.as_ref().filter(|promotion| promotion.founders == founders[..])?;
+    let is_late =
+        standby.is_some_and(|file| file.first_token == newest.token || !tip.has_timeline(file.first_token));
+    if is_late || named.is_some_and(|id| id != ended.id) {
+        return None;
+    }
+    let last = tip.windows().into_iter().rfind(|window| window.timeline == promotion.timeline);
+    Some(Promoted {
+        timeline: newest.id,
+        // Its restore points may have expired, and it was not later than the promotion.
+        restorable_to_ms: last.map_or(promotion.at_ms, |window| window.to_ms),
+        ended_cluster: text::owner(ended),
+        undone_erasures: Vec::new(),
+        warnings: Vec::new(),
+        was_done: true,
     })
 }
 

@@ -19,7 +19,7 @@ use super::{open, refused};
 use crate::{
     config::Config,
     node::{
-        UnpackedBackup,
+        Leftovers, UnpackedBackup,
         offline::{clean_backup, restore::target},
     },
 };
@@ -77,6 +77,8 @@ impl<'a> Restore<'a> {
     pub async fn to_directory(&self) -> Result<(Point, Restored), Error> {
         let target = target(self.config).map_err(refused)?;
         let directory = Restoring::begin(&target)?;
+        // Only now is the directory known to have had nothing else.
+        let _leftovers = Leftovers::watch(directory.paths());
         let (replay, point) =
             self.replay(directory.database(), self.request.with_credentials || self.plan.is_latest()).await?;
         let restored =

@@ -13,6 +13,7 @@ use tidemark_state_machine::{
 };
 use tidemark_storage::{BoundaryHash, Db};
 
+use super::leftovers::Leftovers;
 use crate::{
     api::validate,
     config::{Config, limits::Limits},
@@ -53,6 +54,7 @@ pub struct UnpackedBackup {
     pub(in crate::node) header: Header,
     pub(in crate::node) db: Arc<dyn Db>,
     _directory: TempDir,
+    _leftovers: Leftovers,
 }
 
 impl UnpackedBackup {
@@ -62,9 +64,10 @@ impl UnpackedBackup {
             .prefix("tidemark-unpacked-")
             .permissions(owner_only)
             .tempdir_in(parent)?;
+        let leftovers = Leftovers::watch([directory.path().to_owned()]);
         let db =
             engine(config).map_err(Box::new)?.create(&directory.path().join("kv")).map_err(Fault::from)?;
-        Ok(Self { header: Header::default(), db, _directory: directory })
+        Ok(Self { header: Header::default(), db, _directory: directory, _leftovers: leftovers })
     }
 
     /// Unpacks `backup` into a new directory below `parent`. `goes_on` is asked between blocks; if not, the result is nothing.

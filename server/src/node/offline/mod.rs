@@ -3,4 +3,5 @@
 pub(super) mod clean_backup;
 pub(super) mod examine;
 pub(super) mod force_new;
+pub(super) mod leftovers;
 pub(super) mod restore;
