@@ -25,6 +25,17 @@ pub struct Archived {
     pub flushes: Vec<Flush>,
     /// What a verification with a replay reported at the end.
     pub problems: Vec<String>,
+    /// The points that commands have called restorable after objects were damaged.
+    pub claims: Vec<Claim>,
+}
+
+/// A point that a command has called restorable, and the attempt to restore it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claim {
+    /// The command, the point and the damage.
+    pub what: String,
+    /// The error of the restore, if any.
+    pub restored: Result<(), String>,
 }
 
 /// A node has sent entries to the archive.

@@ -21,7 +21,7 @@ use tidemark_storage::Position;
 
 pub use self::{
     access::{Standing, TokenUse},
-    archive::{Archived, Expiry, Flush, HeldLog, Restore, Shipment, StoredRecord},
+    archive::{Archived, Claim, Expiry, Flush, HeldLog, Restore, Shipment, StoredRecord},
     catalog::{CatalogEntry, ChurnStep, Churned, catalog_entry},
     consumer_groups::{Answer, Consumed, Delivered, Handled, Said, Word},
     events::{Facts, Observation, PADDING, Query, SeenEvent, TYPE_KEY, Tag, position, seen},

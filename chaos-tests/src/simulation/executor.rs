@@ -20,7 +20,8 @@ use tidemark_raft::{
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-/// Runs tasks until the node crashes. Blocking work is done at once: disks have simulated latency of their own.
+/// Runs tasks until the node crashes. Blocking work is done at once, unless it is [delayed](Self::delay_jobs): disks have
+/// simulated latency of their own.
 #[derive(Clone, Debug)]
 pub struct SimulatedExecutor {
     /// Every task draws its own seed: what consensus draws in it depends on nothing else.
@@ -28,6 +29,18 @@ pub struct SimulatedExecutor {
     crashed: CancellationToken,
     gate: Arc<Mutex<Gate>>,
     syncs: Arc<Mutex<Syncs>>,
+    job_delays: Arc<Mutex<Option<JobDelays>>>,
+}
+
+/// How long blocking jobs wait for their threads.
+#[derive(Clone, Copy, Debug)]
+pub struct JobDelays {
+    /// The longest wait of an ordinary job.
+    pub blocking: Duration,
+    /// That of a job in the background.
+    pub background: Duration,
+    /// Later jobs begin at once again.
+    pub until: Instant,
 }
 
 /// How long the syncs of the log take.
@@ -59,7 +72,13 @@ impl SimulatedExecutor {
     /// An executor for one life of a node.
     pub fn new(seed: u64) -> Self {
         let seeds = Arc::new(Mutex::new(SmallRng::seed_from_u64(seed)));
-        Self { seeds, crashed: CancellationToken::new(), gate: Arc::default(), syncs: Arc::default() }
+        Self {
+            seeds,
+            crashed: CancellationToken::new(),
+            gate: Arc::default(),
+            syncs: Arc::default(),
+            job_delays: Arc::default(),
+        }
     }
 
     /// Ends every task at its next await point.
@@ -107,6 +126,24 @@ impl SimulatedExecutor {
     /// For the time `lasts`, each sync of the log takes `delay` longer. If the two are equal, the disk stalls.
     pub fn slow_disk(&self, delay: Duration, lasts: Duration) {
         self.syncs.lock().slow = Some((delay, Instant::now() + lasts));
+    }
+
+    /// Lets each job wait for a random time. So it can overtake others, and run after its caller has gone.
+    pub fn delay_jobs(&self, delays: Option<JobDelays>) {
+        *self.job_delays.lock() = delays;
+    }
+
+    fn run_job(&self, job: Box<dyn FnOnce() + Send>, longest: fn(JobDelays) -> Duration) {
+        let delays = self.job_delays.lock().filter(|delays| Instant::now() < delays.until);
+        let Some(longest) = delays.map(longest).filter(|longest| !longest.is_zero() && !self.has_crashed())
+        else {
+            return job();
+        };
+        let delay = self.seeds.lock().random_range(Duration::ZERO..longest);
+        self.spawn(Box::pin(async move {
+            sleep(delay).await;
+            job();
+        }));
     }
 
     /// Syncs that begin from now on take `latency`, even if the disk was slowed down.
@@ -157,7 +194,15 @@ impl Executor for SimulatedExecutor {
     }
 
     fn spawn_blocking(&self, job: Box<dyn FnOnce() + Send>) {
+        self.run_job(job, |delays| delays.blocking);
+    }
+
+    fn spawn_short(&self, job: Box<dyn FnOnce() + Send>) {
         job();
+    }
+
+    fn spawn_background(&self, job: Box<dyn FnOnce() + Send>) {
+        self.run_job(job, |delays| delays.background);
     }
 }
 

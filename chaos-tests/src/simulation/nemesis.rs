@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::{
     cluster::Cluster,
+    executor::JobDelays,
     network::{Narrow, Quality},
     node::Crash,
     trace::What,
@@ -16,18 +17,39 @@ use crate::workloads::Nodes;
 /// Simulated time of one sync, from a fast disk to one that is about to fail.
 const SYNC_LATENCIES_MS: [u64; 6] = [0, 1, 1, 5, 20, 150];
 
+/// The searches for seeded faults rely on the schedules of the seeds below this one.
+const PINNED_SEEDS: u64 = 200;
+
 /// Breaks things and repairs some of them.
 pub struct Nemesis {
     cluster: Cluster,
     random: SmallRng,
     /// Only in some runs, because little else happens while disks stand still.
     slows_disks: bool,
+    delays_jobs: bool,
 }
 
 impl Nemesis {
     /// A nemesis of `cluster`.
     pub fn new(seed: u64, cluster: Cluster) -> Self {
-        Self { cluster, random: SmallRng::seed_from_u64(seed), slows_disks: seed.is_multiple_of(4) }
+        Self {
+            cluster,
+            random: SmallRng::seed_from_u64(seed),
+            slows_disks: seed.is_multiple_of(4),
+            delays_jobs: false,
+        }
+    }
+
+    /// The same nemesis for the run with this seed, which may also delay blocking jobs.
+    #[must_use]
+    pub fn for_run(self, seed: u64) -> Self {
+        self.delaying_jobs(seed >= PINNED_SEEDS && seed.is_multiple_of(2))
+    }
+
+    /// The same nemesis, with or without delays of blocking jobs among its faults.
+    #[must_use]
+    pub fn delaying_jobs(self, delays_jobs: bool) -> Self {
+        Self { delays_jobs, ..self }
     }
 
     /// Works until `until`, and leaves things as they are then.
@@ -49,6 +71,9 @@ impl Nemesis {
                 _ => {}
             }
             self.start_some();
+            if self.delays_jobs && self.random.random_bool(0.3) {
+                self.delay_jobs();
+            }
         }
     }
 
@@ -153,6 +178,15 @@ impl Nemesis {
         let delay = if self.random.random_bool(0.5) { lasts } else { Duration::from_millis(700) };
         self.note(format!("syncs of node {node} take {delay:?} longer for {lasts:?}"));
         self.cluster.nodes[&node].running().inspect(|running| running.executor.slow_disk(delay, lasts));
+    }
+
+    fn delay_jobs(&mut self) {
+        let node = self.any_node();
+        let blocking = Duration::from_millis([2, 20, 100][self.random.random_range(0..3)]);
+        let lasts = self.random.random_range(Duration::from_secs(1)..Duration::from_secs(4));
+        let delays = JobDelays { blocking, background: 10 * blocking, until: Instant::now() + lasts };
+        self.note(format!("jobs of node {node} wait up to {blocking:?} for {lasts:?}"));
+        self.cluster.nodes[&node].running().inspect(|running| running.executor.delay_jobs(Some(delays)));
     }
 
     fn jump_clock(&mut self) {

@@ -240,9 +240,11 @@ impl Node {
         }));
     }
 
+    /// It also ends the delays of jobs.
     pub(super) fn set_sync_latency(&self, latency: Duration) {
         if let Life::Starting(executor) | Life::Up(Running { executor, .. }) = &*self.inner.life.lock() {
             executor.set_sync_latency(latency);
+            executor.delay_jobs(None);
         }
     }
 
@@ -294,6 +296,7 @@ impl Node {
             scan_ms: limits.check_scan_ms,
         };
         let write_path = WritePath::start(raft.clone(), &environment, sequencer, options);
+        write_path.hold_decisions(self.inner.site.get().is_some());
         janitor::start(raft.clone(), &environment, write_path.clone());
         if self.inner.profile.decides_fire_if {
             conditional::start(raft.clone(), &environment, write_path.clone());

@@ -256,7 +256,7 @@ async fn simulate(nodes: u64, seed: u64, archives: bool) -> Result<Run, Failure>
         .collect();
     let scheduler = Scheduler::new(random.random(), cluster.clone(), SCHEDULES, Arc::clone(&history));
     let scheduler = tokio::spawn(scheduler.run(until));
-    let nemesis = tokio::spawn(Nemesis::new(random.random(), cluster.clone()).run(until));
+    let nemesis = tokio::spawn(Nemesis::new(random.random(), cluster.clone()).for_run(seed).run(until));
     let groups = consumes.then(|| {
         let groups = Groups::new(random.random(), cluster.clone(), JOBS, Arc::clone(&history));
         tokio::spawn(groups.run(until))

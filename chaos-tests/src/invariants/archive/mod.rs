@@ -5,6 +5,7 @@ pub mod only_applied_shipped;
 pub mod only_retired_deleted;
 pub mod records_form_a_chain;
 pub mod records_never_replaced;
+pub mod restorable_restores;
 pub mod restores_equal_replicas;
 pub mod restores_exact_or_fail;
 pub mod unshipped_are_held;
@@ -20,6 +21,7 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("only_retired_deleted", only_retired_deleted::check),
     ("records_form_a_chain", records_form_a_chain::check),
     ("records_never_replaced", records_never_replaced::check),
+    ("restorable_restores", restorable_restores::check),
     ("restores_equal_replicas", restores_equal_replicas::check),
     ("restores_exact_or_fail", restores_exact_or_fail::check),
     ("unshipped_are_held", unshipped_are_held::check),

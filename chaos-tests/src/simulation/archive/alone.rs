@@ -38,7 +38,7 @@ pub fn archive_alone(nodes: u64, seed: u64) -> Result<Run, Failure> {
         let (history, until) = (Arc::new(Mutex::new(History::default())), Instant::now() + SAFETY_PHASE);
         let client = Client::new(1, random.random(), cluster.clone(), BOUNDARY, Arc::clone(&history));
         archive.tasks.spawn(client.run(until, Duration::from_millis(400)));
-        let nemesis = tokio::spawn(Nemesis::new(random.random(), cluster.clone()).run(until));
+        let nemesis = tokio::spawn(Nemesis::new(random.random(), cluster.clone()).for_run(seed).run(until));
         while !nemesis.is_finished() {
             sleep(Duration::from_secs(1)).await;
             archive.inspect().await?;

@@ -71,6 +71,16 @@ impl Bucket {
         }
     }
 
+    /// The objects that the manifest needs, without the first record of each timeline and the last record.
+    pub(super) fn expendable(&self) -> BTreeSet<String> {
+        let mut names = self.needed();
+        let firsts = self.manifest.timelines.iter().map(|timeline| timeline.first_record);
+        for number in firsts.chain([self.last_record]) {
+            names.remove(&format!("0/log/{number:020}"));
+        }
+        names
+    }
+
     /// Whether the manifest promises that a replay from `base` reaches the entry `index`.
     pub(super) fn covers(&self, base: &ArchiveBase, index: u64) -> bool {
         let end = self.manifest.breaks.iter().find(|end| end.record >= base.record);

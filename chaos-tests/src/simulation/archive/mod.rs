@@ -2,6 +2,7 @@
 
 pub(super) mod alone;
 mod bucket;
+mod damage;
 mod operator;
 mod store;
 
@@ -122,8 +123,11 @@ impl Archiving {
             Ok(verified) => verified.problems.values().map(ToString::to_string).collect(),
             Err(error) => vec![error.to_string()],
         };
+        // The other rules assume that only the cluster changes the bucket.
+        let seen = self.operator.store.lock().seen.clone();
+        let claims = self.damage_and_repair().await?;
         super::run::converge(&self.operator.cluster).await?;
-        Ok(Archived { problems, ..self.operator.store.lock().seen.clone() })
+        Ok(Archived { problems, claims, ..seen })
     }
 
     fn observe_nodes(&mut self) {

@@ -3,6 +3,7 @@
 mod command;
 mod restore;
 mod site;
+mod snapshots;
 mod two_sites;
 
 use std::collections::BTreeSet;

@@ -3,18 +3,14 @@
 use std::{collections::BTreeSet, error::Error, ops::ControlFlow, path::Path, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_proto::v1;
 use tidemark_raft::{
     Retention,
     vfs::{Access, Vfs, read_whole},
 };
 use tidemark_storage::KeyRange;
-use tokio::{
-    task::JoinHandle,
-    time::{Instant, sleep},
-};
+use tokio::{task::JoinHandle, time::Instant};
 
-use super::restore::restore;
+use super::{restore::restore, snapshots};
 use crate::{
     history::History,
     invariants::{self, Violation},
@@ -22,12 +18,12 @@ use crate::{
         Failure,
         cluster::{Cluster, NODES},
         nemesis::Nemesis,
-        node::{ADMIN_TOKEN, Crash, DATA_DIR, Profile, Running, engine},
+        node::{ADMIN_TOKEN, DATA_DIR, Profile, engine},
         run::{self, BOUNDARY, DetachOnDrop},
         trace::Trace,
     },
     whole_history::{Feature, Site},
-    workloads::{ATTEMPT, Nodes},
+    workloads::Nodes,
 };
 
 type NamedBytes = (String, Vec<u8>);
@@ -69,6 +65,7 @@ impl SimulatedSite {
         }
         run::create_boundary(self.nodes(), BOUNDARY, 1).await?;
         run::converge(self.nodes()).await?;
+        snapshots::check_no_orphans(self.nodes())?;
         let history = History { finals: run::final_states(self.nodes()).await?, ..History::default() };
         invariants::replicas_equal::check(&history)
             .map_err(|evidence| Failure::Violated(vec![Violation { invariant: "replicas_equal", evidence }]))
@@ -79,23 +76,6 @@ impl SimulatedSite {
         restore(&mut self.cluster.0, backup, SEGMENT_BYTES).map_err(|error| format!("restore: {error}"))?;
         self.nodes().start_all();
         self.calm().await
-    }
-
-    /// Appends to another boundary until no running node has the entry `index` in its log.
-    async fn purge_logs(&self, node: u64, index: u64) {
-        let data = format!(r#"{{"filler":"{}"}}"#, "x".repeat(SEGMENT_BYTES as usize / 2)).into();
-        let events = vec![v1::EventToSave {
-            event_type: "Filled".to_owned(),
-            data,
-            ttl_ms: Some(1),
-            ..Default::default()
-        }];
-        let request = v1::SaveEventsRequest { boundary: BOUNDARY.to_owned(), events, ..Default::default() };
-        let has_it = |(_, node): &(u64, Running)| node.raft.log().purged_index() < Some(index);
-        while self.nodes().running().iter().any(has_it) {
-            _ = self.nodes().ask(node, request.clone(), Instant::now() + ATTEMPT).await;
-            sleep(Duration::from_millis(150)).await;
-        }
     }
 
     fn read_disks(&self) -> Result<Vec<NamedBytes>, Box<dyn Error>> {
@@ -140,7 +120,10 @@ impl Site for SimulatedSite {
         if self.nemesis.as_ref().is_none_or(JoinHandle::is_finished) {
             let (seed, cluster) = (self.random.random(), self.nodes().clone());
             self.nemesis = Some(tokio::spawn(async move {
-                Nemesis::new(seed, cluster.clone()).run(Instant::now() + DISTURBANCE).await;
+                Nemesis::new(seed, cluster.clone())
+                    .delaying_jobs(seed.is_multiple_of(3))
+                    .run(Instant::now() + DISTURBANCE)
+                    .await;
                 run::repair(&cluster);
             }));
         }
@@ -156,15 +139,7 @@ impl Site for SimulatedSite {
     async fn send_snapshot(&mut self) -> Result<bool, String> {
         self.calm().await?;
         let cluster = self.nodes().clone();
-        run::create_boundary(&cluster, BOUNDARY, 1).await.map_err(|failure| failure.to_string())?;
-        let Some(leader) = cluster.leader() else { return Ok(false) };
-        let follower = &cluster.nodes[&(leader % cluster.count() + 1)];
-        let reached = follower.running().map_or(0, |node| node.raft.status().last_log_index);
-        follower.crash(Crash::PowerLoss);
-        self.purge_logs(leader, reached + 1).await;
-        cluster.start_all();
-        self.calm().await?;
-        Ok(follower.running().is_some_and(|node| node.raft.activity().snapshots_received() > 0))
+        snapshots::send(&cluster, &mut self.random).await.map_err(|failure| failure.to_string())
     }
 
     async fn restore(&mut self, backup: &[u8]) -> Result<(), String> {
