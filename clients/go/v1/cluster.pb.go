@@ -1104,8 +1104,10 @@ type MemberInfo struct {
 	ForwardingStalledMsAgo *uint64 `protobuf:"varint,51,opt,name=forwarding_stalled_ms_ago,json=forwardingStalledMsAgo,proto3,oneof" json:"forwarding_stalled_ms_ago,omitempty"`
 	// The last committed entry that it has had for five seconds, or since before its start. 0: none, or its release does not report it.
 	OldCommittedIndex uint64 `protobuf:"varint,52,opt,name=old_committed_index,json=oldCommittedIndex,proto3" json:"old_committed_index,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// It has `archive.superseded = "serve"`, so a promotion or a take-over does not stop it.
+	ServesIfSuperseded bool `protobuf:"varint,53,opt,name=serves_if_superseded,json=servesIfSuperseded,proto3" json:"serves_if_superseded,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *MemberInfo) Reset() {
@@ -1500,6 +1502,13 @@ func (x *MemberInfo) GetOldCommittedIndex() uint64 {
 		return x.OldCommittedIndex
 	}
 	return 0
+}
+
+func (x *MemberInfo) GetServesIfSuperseded() bool {
+	if x != nil {
+		return x.ServesIfSuperseded
+	}
+	return false
 }
 
 type Replication struct {
@@ -2621,10 +2630,11 @@ type ArchiveStatus struct {
 	// Everything that was acknowledged longer ago than this is in the archive.
 	LagMs uint64 `protobuf:"varint,6,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
 	// What can be restored, oldest first. There is a gap between two windows of one timeline. A cluster reports the latest 32.
+	// Points that damage may have cost are left out.
 	Windows []*ArchiveWindow `protobuf:"bytes,7,rep,name=windows,proto3" json:"windows,omitempty"`
 	// The time of the timeline's newest base. 0: it has none.
 	BaseAtMs uint64 `protobuf:"varint,8,opt,name=base_at_ms,json=baseAtMs,proto3" json:"base_at_ms,omitempty"`
-	// New appends cannot be restored until a base is complete: the first of the timeline, or the first after a gap.
+	// New appends cannot be restored until a base is complete: the first of the timeline, or the first after a gap or damage.
 	NeedsBase bool `protobuf:"varint,9,opt,name=needs_base,json=needsBase,proto3" json:"needs_base,omitempty"`
 	// The gaps of this timeline that have not expired.
 	Gaps uint64 `protobuf:"varint,10,opt,name=gaps,proto3" json:"gaps,omitempty"`
@@ -3240,6 +3250,104 @@ func (x *ScrubArchiveResponse) GetLost() []*ArchiveWindow {
 	return nil
 }
 
+type RepairArchiveRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Needed only if the newest records are damaged. The repair then gives up the points that depend on them.
+	Confirm       bool `protobuf:"varint,1,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepairArchiveRequest) Reset() {
+	*x = RepairArchiveRequest{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairArchiveRequest) ProtoMessage() {}
+
+func (x *RepairArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairArchiveRequest.ProtoReflect.Descriptor instead.
+func (*RepairArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *RepairArchiveRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+type RepairArchiveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The times between which the repaired archive can be restored.
+	RestorableFromMs uint64 `protobuf:"varint,1,opt,name=restorable_from_ms,json=restorableFromMs,proto3" json:"restorable_from_ms,omitempty"`
+	RestorableToMs   uint64 `protobuf:"varint,2,opt,name=restorable_to_ms,json=restorableToMs,proto3" json:"restorable_to_ms,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *RepairArchiveResponse) Reset() {
+	*x = RepairArchiveResponse{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairArchiveResponse) ProtoMessage() {}
+
+func (x *RepairArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairArchiveResponse.ProtoReflect.Descriptor instead.
+func (*RepairArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *RepairArchiveResponse) GetRestorableFromMs() uint64 {
+	if x != nil {
+		return x.RestorableFromMs
+	}
+	return 0
+}
+
+func (x *RepairArchiveResponse) GetRestorableToMs() uint64 {
+	if x != nil {
+		return x.RestorableToMs
+	}
+	return 0
+}
+
 var File_tidemark_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_cluster_proto_rawDesc = "" +
@@ -3296,7 +3404,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x11quorum_contact_ms\x18\x03 \x01(\x04H\x00R\x0fquorumContactMs\x88\x01\x01\x12\"\n" +
 	"\rwall_clock_ms\x18\x04 \x01(\x04R\vwallClockMs\x12!\n" +
 	"\fundecided_ms\x18\x05 \x01(\x04R\vundecidedMsB\x14\n" +
-	"\x12_quorum_contact_ms\"\x90\x12\n" +
+	"\x12_quorum_contact_ms\"\xc2\x12\n" +
 	"\n" +
 	"MemberInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
@@ -3358,7 +3466,8 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x10abstained_ms_ago\x181 \x01(\x04H\aR\x0eabstainedMsAgo\x88\x01\x01\x12:\n" +
 	"\vreplication\x182 \x01(\v2\x18.tidemark.v1.ReplicationR\vreplication\x12>\n" +
 	"\x19forwarding_stalled_ms_ago\x183 \x01(\x04H\bR\x16forwardingStalledMsAgo\x88\x01\x01\x12.\n" +
-	"\x13old_committed_index\x184 \x01(\x04R\x11oldCommittedIndexB\x12\n" +
+	"\x13old_committed_index\x184 \x01(\x04R\x11oldCommittedIndex\x120\n" +
+	"\x14serves_if_superseded\x185 \x01(\bR\x12servesIfSupersededB\x12\n" +
 	"\x10_clock_offset_msB\x12\n" +
 	"\x10_stamp_offset_msB\r\n" +
 	"\v_free_bytesB\x1c\n" +
@@ -3494,7 +3603,12 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\aconfirm\x18\x01 \x01(\bR\aconfirm\"a\n" +
 	"\x14ScrubArchiveResponse\x12\x19\n" +
 	"\bscrub_id\x18\x01 \x01(\x04R\ascrubId\x12.\n" +
-	"\x04lost\x18\x02 \x03(\v2\x1a.tidemark.v1.ArchiveWindowR\x04lost*\x8d\x01\n" +
+	"\x04lost\x18\x02 \x03(\v2\x1a.tidemark.v1.ArchiveWindowR\x04lost\"0\n" +
+	"\x14RepairArchiveRequest\x12\x18\n" +
+	"\aconfirm\x18\x01 \x01(\bR\aconfirm\"o\n" +
+	"\x15RepairArchiveResponse\x12,\n" +
+	"\x12restorable_from_ms\x18\x01 \x01(\x04R\x10restorableFromMs\x12(\n" +
+	"\x10restorable_to_ms\x18\x02 \x01(\x04R\x0erestorableToMs*\x8d\x01\n" +
 	"\tNodeState\x12\x1a\n" +
 	"\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12NODE_STATE_SERVING\x10\x01\x12\x18\n" +
@@ -3511,7 +3625,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x19ARCHIVE_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ARCHIVE_STATE_STARTED\x10\x01\x12\x19\n" +
 	"\x15ARCHIVE_STATE_STOPPED\x10\x02\x12\x1c\n" +
-	"\x18ARCHIVE_STATE_SUPERSEDED\x10\x032\xcb\b\n" +
+	"\x18ARCHIVE_STATE_SUPERSEDED\x10\x032\xa3\t\n" +
 	"\aCluster\x12Y\n" +
 	"\x0eGetClusterInfo\x12\".tidemark.v1.GetClusterInfoRequest\x1a#.tidemark.v1.GetClusterInfoResponse\x12S\n" +
 	"\fGetNodeState\x12 .tidemark.v1.GetNodeStateRequest\x1a!.tidemark.v1.GetNodeStateResponse\x12P\n" +
@@ -3525,7 +3639,8 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\fStartArchive\x12 .tidemark.v1.StartArchiveRequest\x1a!.tidemark.v1.StartArchiveResponse\x12P\n" +
 	"\vStopArchive\x12\x1f.tidemark.v1.StopArchiveRequest\x1a .tidemark.v1.StopArchiveResponse\x12S\n" +
 	"\fFlushArchive\x12 .tidemark.v1.FlushArchiveRequest\x1a!.tidemark.v1.FlushArchiveResponse\x12S\n" +
-	"\fScrubArchive\x12 .tidemark.v1.ScrubArchiveRequest\x1a!.tidemark.v1.ScrubArchiveResponseb\x06proto3"
+	"\fScrubArchive\x12 .tidemark.v1.ScrubArchiveRequest\x1a!.tidemark.v1.ScrubArchiveResponse\x12V\n" +
+	"\rRepairArchive\x12!.tidemark.v1.RepairArchiveRequest\x1a\".tidemark.v1.RepairArchiveResponseb\x06proto3"
 
 var (
 	file_tidemark_v1_cluster_proto_rawDescOnce sync.Once
@@ -3540,7 +3655,7 @@ func file_tidemark_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemark_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_tidemark_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                  // 0: tidemark.v1.NodeState
 	(Role)(0),                       // 1: tidemark.v1.Role
@@ -3586,6 +3701,8 @@ var file_tidemark_v1_cluster_proto_goTypes = []any{
 	(*FlushArchiveResponse)(nil),    // 41: tidemark.v1.FlushArchiveResponse
 	(*ScrubArchiveRequest)(nil),     // 42: tidemark.v1.ScrubArchiveRequest
 	(*ScrubArchiveResponse)(nil),    // 43: tidemark.v1.ScrubArchiveResponse
+	(*RepairArchiveRequest)(nil),    // 44: tidemark.v1.RepairArchiveRequest
+	(*RepairArchiveResponse)(nil),   // 45: tidemark.v1.RepairArchiveResponse
 }
 var file_tidemark_v1_cluster_proto_depIdxs = []int32{
 	7,  // 0: tidemark.v1.ChangeMembersRequest.add:type_name -> tidemark.v1.AddMember
@@ -3621,21 +3738,23 @@ var file_tidemark_v1_cluster_proto_depIdxs = []int32{
 	38, // 30: tidemark.v1.Cluster.StopArchive:input_type -> tidemark.v1.StopArchiveRequest
 	40, // 31: tidemark.v1.Cluster.FlushArchive:input_type -> tidemark.v1.FlushArchiveRequest
 	42, // 32: tidemark.v1.Cluster.ScrubArchive:input_type -> tidemark.v1.ScrubArchiveRequest
-	13, // 33: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
-	15, // 34: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
-	24, // 35: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
-	21, // 36: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
-	6,  // 37: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
-	4,  // 38: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
-	27, // 39: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
-	29, // 40: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
-	33, // 41: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
-	37, // 42: tidemark.v1.Cluster.StartArchive:output_type -> tidemark.v1.StartArchiveResponse
-	39, // 43: tidemark.v1.Cluster.StopArchive:output_type -> tidemark.v1.StopArchiveResponse
-	41, // 44: tidemark.v1.Cluster.FlushArchive:output_type -> tidemark.v1.FlushArchiveResponse
-	43, // 45: tidemark.v1.Cluster.ScrubArchive:output_type -> tidemark.v1.ScrubArchiveResponse
-	33, // [33:46] is the sub-list for method output_type
-	20, // [20:33] is the sub-list for method input_type
+	44, // 33: tidemark.v1.Cluster.RepairArchive:input_type -> tidemark.v1.RepairArchiveRequest
+	13, // 34: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
+	15, // 35: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
+	24, // 36: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
+	21, // 37: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
+	6,  // 38: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
+	4,  // 39: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
+	27, // 40: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
+	29, // 41: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
+	33, // 42: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
+	37, // 43: tidemark.v1.Cluster.StartArchive:output_type -> tidemark.v1.StartArchiveResponse
+	39, // 44: tidemark.v1.Cluster.StopArchive:output_type -> tidemark.v1.StopArchiveResponse
+	41, // 45: tidemark.v1.Cluster.FlushArchive:output_type -> tidemark.v1.FlushArchiveResponse
+	43, // 46: tidemark.v1.Cluster.ScrubArchive:output_type -> tidemark.v1.ScrubArchiveResponse
+	45, // 47: tidemark.v1.Cluster.RepairArchive:output_type -> tidemark.v1.RepairArchiveResponse
+	34, // [34:48] is the sub-list for method output_type
+	20, // [20:34] is the sub-list for method input_type
 	20, // [20:20] is the sub-list for extension type_name
 	20, // [20:20] is the sub-list for extension extendee
 	0,  // [0:20] is the sub-list for field type_name
@@ -3663,7 +3782,7 @@ func file_tidemark_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_cluster_proto_rawDesc), len(file_tidemark_v1_cluster_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -32,6 +32,7 @@ const (
 	Cluster_StopArchive_FullMethodName     = "/tidemark.v1.Cluster/StopArchive"
 	Cluster_FlushArchive_FullMethodName    = "/tidemark.v1.Cluster/FlushArchive"
 	Cluster_ScrubArchive_FullMethodName    = "/tidemark.v1.Cluster/ScrubArchive"
+	Cluster_RepairArchive_FullMethodName   = "/tidemark.v1.Cluster/RepairArchive"
 )
 
 // ClusterClient is the client API for Cluster service.
@@ -62,10 +63,14 @@ type ClusterClient interface {
 	StartArchive(ctx context.Context, in *StartArchiveRequest, opts ...grpc.CallOption) (*StartArchiveResponse, error)
 	// Stops writing to the archive. Its objects stay, and no longer expire.
 	StopArchive(ctx context.Context, in *StopArchiveRequest, opts ...grpc.CallOption) (*StopArchiveResponse, error)
-	// Waits until everything that was acknowledged before the call can be restored from the archive.
+	// Waits until everything that was acknowledged before the call can be restored from the archive. It looks for the objects that
+	// this needs, and does not read them.
 	FlushArchive(ctx context.Context, in *FlushArchiveRequest, opts ...grpc.CallOption) (*FlushArchiveResponse, error)
 	// As `Scrub`. It also takes a base, and deletes everything older from the archive.
 	ScrubArchive(ctx context.Context, in *ScrubArchiveRequest, opts ...grpc.CallOption) (*ScrubArchiveResponse, error)
+	// Takes a base that shares no object with earlier ones, and then waits as `FlushArchive` does. Earlier points are no longer
+	// reported as restorable. Safe to repeat.
+	RepairArchive(ctx context.Context, in *RepairArchiveRequest, opts ...grpc.CallOption) (*RepairArchiveResponse, error)
 }
 
 type clusterClient struct {
@@ -206,6 +211,16 @@ func (c *clusterClient) ScrubArchive(ctx context.Context, in *ScrubArchiveReques
 	return out, nil
 }
 
+func (c *clusterClient) RepairArchive(ctx context.Context, in *RepairArchiveRequest, opts ...grpc.CallOption) (*RepairArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RepairArchiveResponse)
+	err := c.cc.Invoke(ctx, Cluster_RepairArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClusterServer is the server API for Cluster service.
 // All implementations must embed UnimplementedClusterServer
 // for forward compatibility.
@@ -234,10 +249,14 @@ type ClusterServer interface {
 	StartArchive(context.Context, *StartArchiveRequest) (*StartArchiveResponse, error)
 	// Stops writing to the archive. Its objects stay, and no longer expire.
 	StopArchive(context.Context, *StopArchiveRequest) (*StopArchiveResponse, error)
-	// Waits until everything that was acknowledged before the call can be restored from the archive.
+	// Waits until everything that was acknowledged before the call can be restored from the archive. It looks for the objects that
+	// this needs, and does not read them.
 	FlushArchive(context.Context, *FlushArchiveRequest) (*FlushArchiveResponse, error)
 	// As `Scrub`. It also takes a base, and deletes everything older from the archive.
 	ScrubArchive(context.Context, *ScrubArchiveRequest) (*ScrubArchiveResponse, error)
+	// Takes a base that shares no object with earlier ones, and then waits as `FlushArchive` does. Earlier points are no longer
+	// reported as restorable. Safe to repeat.
+	RepairArchive(context.Context, *RepairArchiveRequest) (*RepairArchiveResponse, error)
 	mustEmbedUnimplementedClusterServer()
 }
 
@@ -286,6 +305,9 @@ func (UnimplementedClusterServer) FlushArchive(context.Context, *FlushArchiveReq
 }
 func (UnimplementedClusterServer) ScrubArchive(context.Context, *ScrubArchiveRequest) (*ScrubArchiveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ScrubArchive not implemented")
+}
+func (UnimplementedClusterServer) RepairArchive(context.Context, *RepairArchiveRequest) (*RepairArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RepairArchive not implemented")
 }
 func (UnimplementedClusterServer) mustEmbedUnimplementedClusterServer() {}
 func (UnimplementedClusterServer) testEmbeddedByValue()                 {}
@@ -542,6 +564,24 @@ func _Cluster_ScrubArchive_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_RepairArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RepairArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RepairArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RepairArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RepairArchive(ctx, req.(*RepairArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Cluster_ServiceDesc is the grpc.ServiceDesc for Cluster service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -600,6 +640,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ScrubArchive",
 			Handler:    _Cluster_ScrubArchive_Handler,
+		},
+		{
+			MethodName: "RepairArchive",
+			Handler:    _Cluster_RepairArchive_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

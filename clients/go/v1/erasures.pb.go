@@ -110,8 +110,11 @@ type EraseRequest struct {
 	Schemas []*EventTypeSchema `protobuf:"bytes,10,rep,name=schemas,proto3" json:"schemas,omitempty"`
 	// Only the renames of `schemas` count, so the replay takes the same names as the original.
 	OnlyGivenSchemas bool `protobuf:"varint,11,opt,name=only_given_schemas,json=onlyGivenSchemas,proto3" json:"only_given_schemas,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// For a dry run with an `id`, which only checks that it could be confirmed: if an index serves the query, the events that do not
+	// match are not searched for copies.
+	SkipCopies    bool `protobuf:"varint,12,opt,name=skip_copies,json=skipCopies,proto3" json:"skip_copies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EraseRequest) Reset() {
@@ -217,6 +220,13 @@ func (x *EraseRequest) GetSchemas() []*EventTypeSchema {
 func (x *EraseRequest) GetOnlyGivenSchemas() bool {
 	if x != nil {
 		return x.OnlyGivenSchemas
+	}
+	return false
+}
+
+func (x *EraseRequest) GetSkipCopies() bool {
+	if x != nil {
+		return x.SkipCopies
 	}
 	return false
 }
@@ -802,7 +812,7 @@ var File_tidemark_v1_erasures_proto protoreflect.FileDescriptor
 
 const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\n" +
-	"\x1atidemark/v1/erasures.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_types.proto\x1a\x17tidemark/v1/types.proto\"\xf4\x02\n" +
+	"\x1atidemark/v1/erasures.proto\x12\vtidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_types.proto\x1a\x17tidemark/v1/types.proto\"\x95\x03\n" +
 	"\fEraseRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12(\n" +
 	"\x05query\x18\x02 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12\x16\n" +
@@ -817,7 +827,9 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"releaseAll\x126\n" +
 	"\aschemas\x18\n" +
 	" \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\x12,\n" +
-	"\x12only_given_schemas\x18\v \x01(\bR\x10onlyGivenSchemas\"s\n" +
+	"\x12only_given_schemas\x18\v \x01(\bR\x10onlyGivenSchemas\x12\x1f\n" +
+	"\vskip_copies\x18\f \x01(\bR\n" +
+	"skipCopies\"s\n" +
 	"\rEraseResponse\x12.\n" +
 	"\aerasure\x18\x01 \x01(\v2\x14.tidemark.v1.ErasureR\aerasure\x122\n" +
 	"\x06report\x18\x02 \x01(\v2\x1a.tidemark.v1.ErasureReportR\x06report\"\xa5\x04\n" +

@@ -1658,7 +1658,10 @@ type GetWriteContextResponse struct {
 	// Where the next page begins; 0 on the last page.
 	NextIndex uint32 `protobuf:"varint,3,opt,name=next_index,json=nextIndex,proto3" json:"next_index,omitempty"`
 	// Names whose comparisons an erasure has replaced by `exists`, in the observations of this page.
-	ErasedFields  []string `protobuf:"bytes,4,rep,name=erased_fields,json=erasedFields,proto3" json:"erased_fields,omitempty"`
+	ErasedFields []string `protobuf:"bytes,4,rep,name=erased_fields,json=erasedFields,proto3" json:"erased_fields,omitempty"`
+	// If the save is a conditional event that has happened: the first `prepare_position` or handle of the save that scheduled it.
+	// Otherwise 0.
+	ScheduledBy   uint64 `protobuf:"varint,5,opt,name=scheduled_by,json=scheduledBy,proto3" json:"scheduled_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1719,6 +1722,13 @@ func (x *GetWriteContextResponse) GetErasedFields() []string {
 		return x.ErasedFields
 	}
 	return nil
+}
+
+func (x *GetWriteContextResponse) GetScheduledBy() uint64 {
+	if x != nil {
+		return x.ScheduledBy
+	}
+	return 0
 }
 
 type GetWriteResultRequest struct {
@@ -3158,14 +3168,15 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\n" +
 	"from_index\x18\x04 \x01(\rR\tfromIndex\x12\x14\n" +
 	"\x05count\x18\x05 \x01(\rR\x05count\x12\x16\n" +
-	"\x06handle\x18\x06 \x01(\x04R\x06handle\"\xd2\x01\n" +
+	"\x06handle\x18\x06 \x01(\x04R\x06handle\"\xf5\x01\n" +
 	"\x17GetWriteContextResponse\x12<\n" +
 	"\fobservations\x18\x01 \x03(\v2\x18.tidemark.v1.ObservationR\fobservations\x125\n" +
 	"\n" +
 	"read_state\x18\x02 \x01(\v2\x16.tidemark.v1.ReadStateR\treadState\x12\x1d\n" +
 	"\n" +
 	"next_index\x18\x03 \x01(\rR\tnextIndex\x12#\n" +
-	"\rerased_fields\x18\x04 \x03(\tR\ferasedFields\"\xbe\x01\n" +
+	"\rerased_fields\x18\x04 \x03(\tR\ferasedFields\x12!\n" +
+	"\fscheduled_by\x18\x05 \x01(\x04R\vscheduledBy\"\xbe\x01\n" +
 	"\x15GetWriteResultRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12>\n" +

@@ -167,7 +167,7 @@ class GetNodeStateResponse(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., state: _Optional[_Union[NodeState, str]] = ..., quorum_contact_ms: _Optional[int] = ..., wall_clock_ms: _Optional[int] = ..., undecided_ms: _Optional[int] = ...) -> None: ...
 
 class MemberInfo(_message.Message):
-    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem", "scrubbed", "scrub_activity", "draining", "removal_waits_for_clock", "archive_configured", "archive_problem", "archive_held_bytes", "boundaries_with_unknown_names", "indexed_percent", "operations", "snapshot_needs_bytes", "commit_wait_ms", "abstained_ms_ago", "replication", "forwarding_stalled_ms_ago", "old_committed_index")
+    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem", "scrubbed", "scrub_activity", "draining", "removal_waits_for_clock", "archive_configured", "archive_problem", "archive_held_bytes", "boundaries_with_unknown_names", "indexed_percent", "operations", "snapshot_needs_bytes", "commit_wait_ms", "abstained_ms_ago", "replication", "forwarding_stalled_ms_ago", "old_committed_index", "serves_if_superseded")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -220,6 +220,7 @@ class MemberInfo(_message.Message):
     REPLICATION_FIELD_NUMBER: _ClassVar[int]
     FORWARDING_STALLED_MS_AGO_FIELD_NUMBER: _ClassVar[int]
     OLD_COMMITTED_INDEX_FIELD_NUMBER: _ClassVar[int]
+    SERVES_IF_SUPERSEDED_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     peer_address: str
     client_address: str
@@ -272,7 +273,8 @@ class MemberInfo(_message.Message):
     replication: Replication
     forwarding_stalled_ms_ago: int
     old_committed_index: int
-    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: bool = ..., removal_waits_for_clock: bool = ..., archive_configured: bool = ..., archive_problem: _Optional[str] = ..., archive_held_bytes: _Optional[int] = ..., boundaries_with_unknown_names: _Optional[_Iterable[str]] = ..., indexed_percent: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., snapshot_needs_bytes: _Optional[int] = ..., commit_wait_ms: _Optional[int] = ..., abstained_ms_ago: _Optional[int] = ..., replication: _Optional[_Union[Replication, _Mapping]] = ..., forwarding_stalled_ms_ago: _Optional[int] = ..., old_committed_index: _Optional[int] = ...) -> None: ...
+    serves_if_superseded: bool
+    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: bool = ..., removal_waits_for_clock: bool = ..., archive_configured: bool = ..., archive_problem: _Optional[str] = ..., archive_held_bytes: _Optional[int] = ..., boundaries_with_unknown_names: _Optional[_Iterable[str]] = ..., indexed_percent: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., snapshot_needs_bytes: _Optional[int] = ..., commit_wait_ms: _Optional[int] = ..., abstained_ms_ago: _Optional[int] = ..., replication: _Optional[_Union[Replication, _Mapping]] = ..., forwarding_stalled_ms_ago: _Optional[int] = ..., old_committed_index: _Optional[int] = ..., serves_if_superseded: bool = ...) -> None: ...
 
 class Replication(_message.Message):
     __slots__ = ("wait_ms", "apply_wait_ms", "silent_ms", "bytes_per_second", "is_disk_busy", "error", "is_refused", "has_lost_entries")
@@ -555,3 +557,17 @@ class ScrubArchiveResponse(_message.Message):
     scrub_id: int
     lost: _containers.RepeatedCompositeFieldContainer[ArchiveWindow]
     def __init__(self, scrub_id: _Optional[int] = ..., lost: _Optional[_Iterable[_Union[ArchiveWindow, _Mapping]]] = ...) -> None: ...
+
+class RepairArchiveRequest(_message.Message):
+    __slots__ = ("confirm",)
+    CONFIRM_FIELD_NUMBER: _ClassVar[int]
+    confirm: bool
+    def __init__(self, confirm: bool = ...) -> None: ...
+
+class RepairArchiveResponse(_message.Message):
+    __slots__ = ("restorable_from_ms", "restorable_to_ms")
+    RESTORABLE_FROM_MS_FIELD_NUMBER: _ClassVar[int]
+    RESTORABLE_TO_MS_FIELD_NUMBER: _ClassVar[int]
+    restorable_from_ms: int
+    restorable_to_ms: int
+    def __init__(self, restorable_from_ms: _Optional[int] = ..., restorable_to_ms: _Optional[int] = ...) -> None: ...

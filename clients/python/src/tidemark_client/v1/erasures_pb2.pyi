@@ -30,7 +30,7 @@ ERASURE_STATE_SCRUBBING: ErasureState
 ERASURE_STATE_SCRUBBED: ErasureState
 
 class EraseRequest(_message.Message):
-    __slots__ = ("boundary", "query", "fields", "all_except", "release", "reference", "id", "confirm", "release_all", "schemas", "only_given_schemas")
+    __slots__ = ("boundary", "query", "fields", "all_except", "release", "reference", "id", "confirm", "release_all", "schemas", "only_given_schemas", "skip_copies")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     QUERY_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
@@ -42,6 +42,7 @@ class EraseRequest(_message.Message):
     RELEASE_ALL_FIELD_NUMBER: _ClassVar[int]
     SCHEMAS_FIELD_NUMBER: _ClassVar[int]
     ONLY_GIVEN_SCHEMAS_FIELD_NUMBER: _ClassVar[int]
+    SKIP_COPIES_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     query: _types_pb2.Query
     fields: _containers.RepeatedScalarFieldContainer[str]
@@ -53,7 +54,8 @@ class EraseRequest(_message.Message):
     release_all: bool
     schemas: _containers.RepeatedCompositeFieldContainer[_event_types_pb2.EventTypeSchema]
     only_given_schemas: bool
-    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., id: _Optional[str] = ..., confirm: bool = ..., release_all: bool = ..., schemas: _Optional[_Iterable[_Union[_event_types_pb2.EventTypeSchema, _Mapping]]] = ..., only_given_schemas: bool = ...) -> None: ...
+    skip_copies: bool
+    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., id: _Optional[str] = ..., confirm: bool = ..., release_all: bool = ..., schemas: _Optional[_Iterable[_Union[_event_types_pb2.EventTypeSchema, _Mapping]]] = ..., only_given_schemas: bool = ..., skip_copies: bool = ...) -> None: ...
 
 class EraseResponse(_message.Message):
     __slots__ = ("erasure", "report")

@@ -289,16 +289,18 @@ class GetWriteContextRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., write_id: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., from_index: _Optional[int] = ..., count: _Optional[int] = ..., handle: _Optional[int] = ...) -> None: ...
 
 class GetWriteContextResponse(_message.Message):
-    __slots__ = ("observations", "read_state", "next_index", "erased_fields")
+    __slots__ = ("observations", "read_state", "next_index", "erased_fields", "scheduled_by")
     OBSERVATIONS_FIELD_NUMBER: _ClassVar[int]
     READ_STATE_FIELD_NUMBER: _ClassVar[int]
     NEXT_INDEX_FIELD_NUMBER: _ClassVar[int]
     ERASED_FIELDS_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULED_BY_FIELD_NUMBER: _ClassVar[int]
     observations: _containers.RepeatedCompositeFieldContainer[_types_pb2.Observation]
     read_state: ReadState
     next_index: int
     erased_fields: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, observations: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., erased_fields: _Optional[_Iterable[str]] = ...) -> None: ...
+    scheduled_by: int
+    def __init__(self, observations: _Optional[_Iterable[_Union[_types_pb2.Observation, _Mapping]]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., erased_fields: _Optional[_Iterable[str]] = ..., scheduled_by: _Optional[int] = ...) -> None: ...
 
 class GetWriteResultRequest(_message.Message):
     __slots__ = ("boundary", "idempotency_key", "consistency", "fingerprint")
