@@ -64,11 +64,22 @@ mod seeded_faults {
     /// The search begins with `first`, the seed that found the fault last.
     #[track_caller]
     fn caught_by(run: fn(u64) -> Outcome, first: u64, fault: SeededFault, rule: &str) {
+        let violates = |failure: &Failure| matches!(failure, Failure::Violated(all) if all.iter().any(|one| one.invariant == rule));
+        fails_as(run, first, fault, violates);
+    }
+
+    #[track_caller]
+    fn fails_as(
+        run: fn(u64) -> Outcome,
+        first: u64,
+        fault: SeededFault,
+        is_expected: impl Fn(&Failure) -> bool,
+    ) {
         let finds = |seed: &u64| {
             let _planted = fault.plant();
-            matches!(run(*seed).verdict, Err(Failure::Violated(all)) if all.iter().any(|one| one.invariant == rule))
+            run(*seed).verdict.is_err_and(|failure| is_expected(&failure))
         };
-        let seed = (first..200).chain(0..first).find(finds).expect("a seed violates the rule");
+        let seed = (first..200).chain(0..first).find(finds).expect("a seed fails as expected");
         println!("{fault:?} is found in seed {seed}; the search began with {first}");
         run(seed).verdict.expect("the seed is clean without the fault");
     }
@@ -91,6 +102,19 @@ mod seeded_faults {
     #[test]
     fn a_scrub_that_keeps_a_segment_leaves_addresses() {
         caught(2, SeededFault::ScrubKeepsSegment, "values_confined");
+    }
+
+    #[test]
+    fn a_cursor_that_outlives_its_database_leaves_index_entries() {
+        let has_orphans = |failure: &Failure| failure.to_string().contains("no_orphans");
+        fails_as(run, 67, SeededFault::CursorOutlivesDatabase, has_orphans);
+    }
+
+    #[test]
+    fn a_job_that_outlives_its_transfer_stops_the_receiver() {
+        fails_as(run, 51, SeededFault::JobOutlivesTransfer, |failure| {
+            matches!(failure, Failure::Panicked(_))
+        });
     }
 
     #[test]

@@ -395,3 +395,13 @@ fn a_member_that_purges_unshipped_entries_is_found() {
 fn a_restore_that_skips_a_record_has_another_digest() {
     caught_by(archive, 0, &["skips-record"], &["restores_exact_or_fail"]);
 }
+
+#[test]
+fn a_flush_that_trusts_the_writer_vouches_for_a_missing_object() {
+    caught_by(archive, 3, &["flush-trusts-writer"], &["restorable_restores"]);
+}
+
+#[test]
+fn a_repair_that_reuses_parts_inherits_their_damage() {
+    caught_by(archive, 6, &["repair-reuses-parts"], &["restorable_restores"]);
+}

@@ -6,6 +6,7 @@ use rand::{RngExt, rngs::SmallRng};
 use serde_json::json;
 use tidemark_proto::v1;
 use tidemark_state_machine::index::orphans::Orphans;
+use tidemark_storage::{Direction, tables};
 use tokio::time::{Instant, sleep};
 
 use super::site::SEGMENT_BYTES;
@@ -29,6 +30,10 @@ const INDEX: &str = "leaving";
 /// Together they have enough entries for a removal of many steps.
 const EVENTS: u32 = 40;
 const VALUES_PER_EVENT: u32 = 60;
+
+/// The longest waits of a step of a removal that goes on, and of one that is stalled.
+const STEP_MAX: Duration = Duration::from_millis(20);
+const STALL_MAX: Duration = Duration::from_secs(10);
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -56,39 +61,34 @@ pub(super) async fn send(cluster: &Cluster, random: &mut SmallRng) -> Result<boo
     if removes {
         let boundary = format!("leaving_{}", random.random::<u32>());
         fill_index(cluster, leader, &boundary).await?;
-        // Each step of a removal is a job, so it now lasts for seconds.
-        cluster
-            .nodes
-            .keys()
-            .for_each(|node| delay(cluster, *node, Duration::from_millis(200), Duration::ZERO));
-        remove(cluster, leader, boundary, beside).await;
-        run::converge(cluster).await?;
+        remove_in_part(cluster, (leader, follower), boundary, beside).await;
     }
 
-    let reached = cluster.nodes[&follower].running().map_or(0, |node| {
-        // So the member restarts in the middle of its own removal.
-        node.raft.database().flush().expect("its disk is sound");
-        node.raft.status().last_log_index
-    });
-    cluster.nodes[&follower].crash(Crash::PowerLoss);
-    purge_logs(cluster, leader, reached + 1).await;
+    let installed =
+        || cluster.nodes[&follower].running().map_or(0, |node| node.raft.activity().snapshots_received());
+    let installed_before = if removes { installed() } else { 0 };
+    let reached = cluster.nodes[&follower].running().map_or(0, |node| node.raft.status().last_log_index);
+    if removes {
+        // It keeps running, and so remembers how far its removal has come.
+        let others = cluster.nodes.keys().copied().filter(|other| *other != follower);
+        cluster.network.cut(Vec::from_iter(others.flat_map(|other| [(follower, other), (other, follower)])));
+    } else {
+        cluster.nodes[&follower].crash(Crash::PowerLoss);
+    }
+    purge_logs(cluster, (leader, follower), reached + 1).await;
+    cluster.network.heal();
     cluster.start_all();
     wait_until(|| cluster.nodes[&follower].running().is_some()).await;
-    if removes {
-        delay(cluster, follower, Duration::from_millis(random.random_range(20..150)), Duration::ZERO);
-    } else if beside == Beside::LeaderChanges {
+    if beside == Beside::LeaderChanges {
         change_leader_in_transfer(cluster, follower).await;
     }
-    let has_installed = || {
-        cluster.nodes[&follower].running().is_some_and(|node| node.raft.activity().snapshots_received() > 0)
-    };
-    wait_until(has_installed).await;
+    if removes {
+        sleep(STALL_MAX).await;
+    }
     cluster.repair_disks();
     run::converge(cluster).await?;
-    // The removals end at their usual pace.
-    sleep(Duration::from_millis(500)).await;
     check_no_orphans(cluster)?;
-    Ok(has_installed())
+    Ok(installed() > installed_before)
 }
 
 /// No member has entries of an index that it has finished removing.
@@ -147,6 +147,32 @@ async fn fill_index(cluster: &Cluster, node: u64, boundary: &str) -> Result<(), 
     run::converge(cluster).await
 }
 
+/// Begins a removal, and stalls it at an early place on the leader and at a later one on the follower. Each step of a removal is a
+/// job, and few other jobs begin in the short time in which they are stalled.
+async fn remove_in_part(cluster: &Cluster, (leader, follower): (u64, u64), boundary: String, how: Beside) {
+    let entries = |node: u64| cluster.nodes[&node].running().map_or(0, |running| index_entries(&running));
+    let all = entries(leader);
+    let stall_after = async |node: u64, removed: usize| {
+        delay(cluster, node, STEP_MAX, Duration::ZERO);
+        wait_until(|| entries(node) + removed <= all).await;
+        let delays = JobDelays {
+            blocking: STALL_MAX,
+            background: Duration::ZERO,
+            until: Instant::now() + 2 * STEP_MAX,
+        };
+        cluster.nodes[&node].running().inspect(|running| running.executor.delay_jobs(Some(delays)));
+    };
+    let half = (EVENTS * VALUES_PER_EVENT / 2) as usize;
+    tokio::join!(biased; stall_after(leader, 1), stall_after(follower, half), remove(cluster, leader, boundary, how));
+}
+
+fn index_entries(running: &Running) -> usize {
+    let view = running.raft.database().snapshot().expect("its disk is sound");
+    view.rows(&tables::table_range(tables::INDEX_ENTRIES), Direction::Ascending)
+        .expect("its disk is sound")
+        .count()
+}
+
 async fn remove(cluster: &Cluster, node: u64, boundary: String, how: Beside) {
     let deadline = Instant::now() + PATIENCE;
     let removal = cluster.call(node, deadline, move |api| async move {
@@ -162,12 +188,13 @@ async fn remove(cluster: &Cluster, node: u64, boundary: String, how: Beside) {
     _ = removal.await;
 }
 
-/// Appends to another boundary until no running node has the entry `index` in its log.
-async fn purge_logs(cluster: &Cluster, node: u64, index: u64) {
+/// Appends to another boundary until no running node but the follower has the entry `index` in its log.
+async fn purge_logs(cluster: &Cluster, (leader, follower): (u64, u64), index: u64) {
     let data = json!({"filler": "x".repeat(SEGMENT_BYTES as usize / 2)}).to_string();
-    let has_it = |(_, node): &(u64, Running)| node.raft.log().purged_index() < Some(index);
+    let has_it =
+        |(id, node): &(u64, Running)| *id != follower && node.raft.log().purged_index() < Some(index);
     while cluster.running().iter().any(has_it) {
-        save(cluster, node, BOUNDARY, data.clone(), Some(1)).await;
+        save(cluster, leader, BOUNDARY, data.clone(), Some(1)).await;
         sleep(Duration::from_millis(150)).await;
     }
 }
