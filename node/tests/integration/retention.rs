@@ -2,6 +2,7 @@
 
 mod applications;
 mod erasure;
+mod many_erasures;
 mod previews;
 
 use futures::{StreamExt, TryStreamExt};

@@ -102,3 +102,53 @@ fn span(base: &ArchiveBase, from_ms: u64, until_ms: u64) -> Option<ArchiveWindow
 fn is_followed_by(window: &ArchiveWindow, next: &ArchiveWindow) -> bool {
     window.timeline == next.timeline && window.to_ms + 1 == next.from_ms
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Bases after the records 10, 20 and 30, and 40 records. Record N ends at the time 100 N.
+    fn costs(bases: &[u64], records: &[u64]) -> Costs {
+        let mut tip = Tip::default();
+        tip.record.number = 40;
+        tip.record.content.clock_ms = 4_000;
+        let base = |record| ArchiveBase { record, clock_ms: 100 * record, ..ArchiveBase::default() };
+        tip.manifest.bases = [10, 20, 30].map(base).into();
+        let damaged = Damaged {
+            bases: bases.iter().copied().collect(),
+            records: records.iter().map(|number| (*number, 100 * (number - 1))).collect(),
+        };
+        Costs::of(&tip, &damaged, 1)
+    }
+
+    fn restorable(costs: &Costs) -> Vec<(u64, u64, Option<u64>)> {
+        costs.restorable.iter().map(|one| (one.window.from_ms, one.window.to_ms, one.base)).collect()
+    }
+
+    fn lost(costs: &Costs) -> Vec<(u64, u64)> {
+        costs.lost.iter().map(|window| (window.from_ms, window.to_ms)).collect()
+    }
+
+    #[test]
+    fn a_damaged_record_costs_the_points_up_to_the_next_base() {
+        let costs = costs(&[], &[15]);
+        assert_eq!(restorable(&costs), [(1_000, 1_399, None), (2_000, 4_000, None)]);
+        assert_eq!(lost(&costs), [(1_400, 1_999)]);
+        assert!(costs.has_latest);
+    }
+
+    #[test]
+    fn an_earlier_base_stands_in_for_a_damaged_one_as_far_as_its_log_is_intact() {
+        let costs = costs(&[20, 30], &[35]);
+        assert_eq!(restorable(&costs), [(1_000, 1_999, None), (2_000, 3_399, Some(10))]);
+        assert_eq!(lost(&costs), [(3_400, 4_000)]);
+        assert!(!costs.has_latest);
+    }
+
+    #[test]
+    fn a_part_that_all_bases_share_costs_every_point() {
+        let costs = costs(&[10, 20, 30], &[]);
+        assert_eq!(restorable(&costs), []);
+        assert_eq!(lost(&costs), [(1_000, 4_000)]);
+    }
+}

@@ -1,6 +1,6 @@
 //! How the doctor and backups treat a node's database.
 
-use std::time::Duration;
+use std::{process::Command, time::Duration};
 
 use futures::StreamExt;
 use tidemark_client::{EventToSave, NOTHING, SaveRequest, tag, v1};
@@ -94,6 +94,43 @@ async fn the_doctor_notices_each_row_that_a_save_has_lost() {
         open().commit(repair, Durability::Flushed).expect("committed");
     }
     assert_eq!(examine().await.0, Some(0));
+}
+
+/// Earlier builds left such entries when a snapshot arrived during the removal of an index, and their scrubs copied them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_doctor_reports_entries_of_a_dropped_index_and_a_scrub_removes_them() {
+    const ADDRESS: &str = "ann@example.org";
+    let mut source = Cluster::start(1, |_| {}).await;
+    let client = source.client(0).await;
+    create(&client, boundary("orders")).await;
+    client.save(SaveRequest::new("orders").event(order(1))).await.expect("saved");
+    source.stop_node(0).await;
+    let directory = source.config(0).data_dir.clone();
+    let engine = tidemark_storage::by_name("sqlite", &Default::default()).expect("an engine");
+    let mut orphans = Batch::new();
+    for index_id in [1_000_u64, 1_001] {
+        let prefix = [&[tables::INDEX_ENTRIES, 0][..], &index_id.to_be_bytes()].concat();
+        orphans.put([&prefix, ADDRESS.as_bytes(), &[0; 16]].concat(), Vec::new());
+    }
+    let db = engine.open(&directory.join("kv/db-1")).expect("opened");
+    db.commit(orphans, Durability::Flushed).expect("committed");
+    drop(db);
+    let examine = async || tidemark(&["doctor", directory.to_str().expect("text")]).await;
+    let is_in_files = || {
+        let search = Command::new("grep").args(["-rqF", ADDRESS]).arg(&directory).status();
+        search.expect("grep runs").success()
+    };
+    let (code, printed) = examine().await;
+    assert!(code == Some(1) && printed.contains("entries of 2 indexes"), "{printed}");
+    assert!(is_in_files());
+
+    source.start_node(0).await;
+    let (code, printed) = tidemark(&["cluster", "scrub", "--wait", "--url", &source.address(0)]).await;
+    assert_eq!(code, Some(0), "{printed}");
+    source.stop_node(0).await;
+    let (code, printed) = examine().await;
+    assert_eq!(code, Some(0), "{printed}");
+    assert!(!is_in_files());
 }
 
 /// Backups that overlapped let SQLite's WAL grow for ever.
