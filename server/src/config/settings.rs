@@ -446,8 +446,8 @@ settings! {
         max_log_bytes: u64 as Size = 8 << 30;
         /// The most bytes of rows in one part of a base, from 4 KiB to 32 MiB. A new base uploads only the parts that have changed.
         part_bytes: u64 as Size = 8 << 20;
-        /// What the node does once another cluster owns the archive: `exit`, so that clients move on; or `serve`, to salvage
-        /// events that were not archived.
+        /// What the node does once another cluster owns the archive: `exit`, so that clients move on; or `serve`, only for
+        /// `tidemark archive salvage` or to undo a promotion.
         superseded: Superseded as Name = Superseded::Exit;
     }
 
