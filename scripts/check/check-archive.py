@@ -20,9 +20,13 @@ from archive_drills import (
     erasures,
     failures,
     fixture,
+    interruptions,
     mistakes,
     promotions,
+    repairs,
     restores,
+    salvages,
+    successors,
 )
 from archive_drills.sites import Drill, interrupted
 
@@ -31,6 +35,11 @@ DRILLS = {
     "s3": restores.s3,
     "outage": failures.outage,
     "promotion": promotions.promotion,
+    "costs": repairs.costs,
+    "patience": interruptions.patience,
+    "salvage": salvages.salvage,
+    "repair": repairs.repair,
+    "abandoned": successors.abandoned,
     "erasure": erasures.erasure,
     "checks": mistakes.checks,
     "blip": mistakes.blip,
@@ -39,6 +48,9 @@ DRILLS = {
     "copies": restores.copies,
     "damage": failures.damage,
     "upkeep": failures.upkeep,
+    "forced": successors.forced,
+    "upgrade": repairs.upgrade,
+    "killed": interruptions.killed,
     "fixture": fixture.check,
     "addressing": addressing.addressing,
 }
@@ -46,7 +58,7 @@ DRILLS = {
 
 def passes(options: argparse.Namespace, name: str) -> bool:
     began = time.monotonic()
-    drill = Drill(name, options.tidemark, options.engine, options.full)
+    drill = Drill(name, options.tidemark, options.engine, options.full, options.previous)
     try:
         with drill.running():
             DRILLS[name](drill)
@@ -65,9 +77,14 @@ def main() -> None:
     parser.add_argument("--skip", action="append", choices=DRILLS, default=[], metavar="DRILL")
     parser.add_argument("--engine", choices=["rocksdb", "sqlite"], default="rocksdb", help="of the primary site")
     parser.add_argument("--full", action="store_true", help="more faults and load, the default leases, and time limits")
+    parser.add_argument("--previous", type=Path, metavar="BINARY", help="an earlier build, which `upgrade` needs")
     parser.add_argument("--jobs", type=int, default=1, help="drills that run at once")
     parser.add_argument("--write-fixture", type=Path, metavar="DIR", help="only writes a new fixture")
     options = parser.parse_args()
+    if not options.previous:
+        if options.only == ["upgrade"]:
+            parser.error("the drill `upgrade` needs --previous")
+        options.skip.append("upgrade")
     # The servers are killed on the way out.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     if options.write_fixture:

@@ -103,7 +103,7 @@ def damage(drill: Drill) -> None:
         assert {name for name in intact if name in printed} == case.keys(), printed
         printed = site.restore_fails(oldest, saying=min(case))
         if case is cases[-1]:
-            nearest = re.findall(r"(--point|--until) ([\w:.-]+)", printed)
+            nearest = re.findall(r"(--point|--until) ([\w:.-]*\w)", printed)
             assert len(nearest) == 2, printed
             for flag, value in nearest:
                 site.restore(flag, value, f"--data-dir=nearest{flag}")

@@ -9,6 +9,8 @@ from typing import Any
 
 from .sites import Drill
 
+MANIFEST_NUMBER_FIELD = 7
+
 
 def decrypt(key: bytes, name: str, stored: bytes) -> bytes:
     header, ciphertext, tag = stored[:52], stored[52:-16], stored[-16:]
@@ -82,3 +84,14 @@ def folders_with(drill: Drill, value: str) -> set[str]:
         if value.encode() in (content(name) if "/list" in name else rows(content(name))):
             found.add("base")
     return found
+
+
+def record_name(number: int) -> str:
+    return f"0/log/{number:020}"
+
+
+def newest_manifest(drill: Drill) -> str:
+    """The name of the record that has it."""
+    last = drill.objects("log")[-1]
+    record = decrypt(bytes.fromhex(drill.key), last, (drill.archive / last).read_bytes())
+    return record_name(fields(record)[MANIFEST_NUMBER_FIELD])

@@ -78,10 +78,21 @@ def check_history_lost(site: Site, surviving: Position, lost: Position) -> None:
         assert "HISTORY_LOST" in (body := site.call(method, message)[1]), (method, body)
 
 
+def check_repeated_promotion(site: Site) -> None:
+    promote = ["archive", "promote", "--config=n1.toml", "--yes"]
+    repeated = site.ask(*promote)
+    assert repeated["promoted"] and repeated["was_done"] and repeated["timeline"] == 2, repeated
+    assert "nothing was changed" in site.run(*promote)
+    refusal = site.fails(*promote, "--timeline=2", saying="which a promotion would stop")
+    assert "--force" not in refusal, refusal
+    assert site.stored_status()["timeline"] == 2
+
+
 def rivals(drill: Drill) -> None:
     """One of two promotions wins. A superseded node serves only if told to, and an old standby names the level."""
     primary = drill.primary(1, {"archive.superseded": "serve"})
     primary.start_archive()
+    until("the status warns of the setting", lambda: "would go on serving" in primary.run("archive", "status"))
     level = primary.info()["featureLevel"]
     with drill.site("old", 1, {"cluster.feature_level": level - 1}) as old:
         old.launch("--standby")
@@ -104,7 +115,7 @@ def rivals(drill: Drill) -> None:
     winner.start().wait_for_quorum()
     load.lost_at(winner, flushed)
     winner.flush()
-    winner.fails("archive", "promote", "--config=n1.toml", "--yes", saying="--timeline")
+    check_repeated_promotion(winner)
     until("the loser follows the winner", lambda: loser.metrics("standby_timeline") == [2])
 
     until("the primary is superseded", lambda: primary.info()["archive"]["state"] == "ARCHIVE_STATE_SUPERSEDED")

@@ -1,6 +1,7 @@
 """Clusters and standbys that share an archive."""
 
 import json
+import random
 import shutil
 import subprocess
 import sys
@@ -57,8 +58,9 @@ class Position(NamedTuple):
 
 
 class Drill:
-    def __init__(self, name: str, tidemark: Path, engine: str, full: bool) -> None:
+    def __init__(self, name: str, tidemark: Path, engine: str, full: bool, previous: Path | None = None) -> None:
         self.name, self.tidemark, self.full = name, tidemark, full
+        self.previous = previous
         [self.other_engine] = set(ENGINES) - {engine}
         self.directory = Path(tempfile.mkdtemp(prefix=f"tidemark-{name}-"))
         self.archive, self.key_file = self.directory / "archive", self.directory / "archive.key"
@@ -237,8 +239,22 @@ class Site(Nodes):
     def events(self) -> list[Any]:
         return [json.loads(line) for line in self.run("read", "payments").splitlines()]
 
+    def append(self, boundary: str, *events: object) -> None:
+        """In batches that are small enough for SMALL_LOG."""
+        self.run("append", boundary, "--batch=6", typed="".join(f"{json.dumps(event)}\n" for event in events))
+
+    def fill(self, kibibytes: int) -> None:
+        """Appends events of 4 KiB that do not compress."""
+        notes = (random.randbytes(2048).hex() for _ in range(kibibytes // 4))
+        self.append("payments", *({"event_type": "Filled", "data": {"note": note}} for note in notes))
+
     def put(self, *fields: str) -> Position:
         return Position.parse(self.ask("put", "payments", "Noted", *fields)["position"])
+
+
+def read_counter(counters: str) -> int:
+    """The bytes that a process has read, from the text of /proc/PID/io."""
+    return int(dict(line.split(": ") for line in counters.splitlines())["rchar"])
 
 
 def replace_file(file: Path, text: str) -> None:
@@ -248,7 +264,7 @@ def replace_file(file: Path, text: str) -> None:
 
 
 @contextmanager
-def absent(path: Path) -> Iterator[None]:
+def absent(path: Path) -> Iterator[Path]:
     away = path.rename(path.with_name("away"))
-    yield
+    yield away
     away.rename(path)
