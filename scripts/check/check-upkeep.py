@@ -21,60 +21,32 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 
-from client_folders import ROOT
 from local_nodes import Program, wait_until
-from shop import ARCHIVE, BOUNDARY, Shop, settle
+from member_files import files_with, properties
+from shop import ARCHIVE, BOUNDARY, SCALED, SHORT_LOG, Shop, settle
 
 MIB = 1 << 20
 RESERVE = 32 * MIB
 """Compactions leave this much of any disk free, and no setting scales it."""
 SIZES = ["--engine=rocksdb", "--storage-memtable-bytes=1MiB", "--storage-flush-interval-ms=1000"]
-SHORT_LOG = ["--raft-segment-bytes=4MiB", "--raft-snapshot-log-bytes=4MiB", "--raft-keep-log-bytes=1MiB"]
-SHORT_LOG += ["--limits-max-event-bytes=128KiB", "--limits-max-save-bytes=256KiB", "--sequencer-entry-bytes=256KiB"]
-SHORT_LOG += ["--limits-max-entry-bytes=1MiB"]
-SCALED = ["--storage-table-file-bytes=1MiB", "--storage-compress-above-bytes=4MiB", "--archive-part-bytes=1MiB"]
-SST_DUMP = '#include "rocksdb/sst_dump_tool.h"\nint main(int n, char **a) { return rocksdb::SSTDumpTool().Run(n, a); }'
 
 
 def size(directory: Path) -> int:
     return int(subprocess.run(["du", "-sB1", directory], capture_output=True, text=True, check=False).stdout.partition("\t")[0] or 0)
 
 
-def compile_sst_dump(directory: Path) -> Path:
-    library = Path(subprocess.check_output([ROOT / "scripts/setup/rocksdb-prebuilt.sh"], text=True).strip())
-    words = ["c++", "-std=c++20", f"-I{library.parent}/include", "-xc++", "-", "-xnone", f"-L{library}", "-lrocksdb"]
-    words += [f"{library.parent}/lib/liblz4.so", f"-Wl,-rpath,{library.parent}/lib", f"-o{directory}/sst_dump"]
-    # GNU ld 2.40 relaxes calls in this library to wrong addresses.
-    subprocess.run([*words, "-Wl,--no-relax"], input=SST_DUMP, text=True, check=True)
-    return directory / "sst_dump"
-
-
-def files_with(shop: Shop, sst_dump: Path, secret: str) -> list[str]:
-    """Searches the bytes of all files, and all versions of all rows in table files."""
-    wanted, found = [secret.encode(), secret.encode().hex().upper().encode()], []
-    for path in (path for path in (shop.directory / "n1").rglob("*") if path.is_file() and path.name != "reserve"):
-        content = path.read_bytes()
-        if path.suffix == ".sst":
-            dumped = subprocess.check_output([sst_dump, f"--file={path}", "--command=scan"])
-            assert b" => " in dumped, f"{path} cannot be read"
-            content += dumped
-        if any(text in content for text in wanted):
-            found.append(path.name)
-    return found
-
-
-def event_files(shop: Shop, sst_dump: Path) -> dict[Path, list[int]]:
+def event_files(shop: Shop) -> dict[Path, list[int]]:
     """The table files of events, each with its smallest and its largest sequence number."""
     found = {}
     for path in shop.tables(1).values():
-        text = subprocess.check_output([sst_dump, f"--file={path}", "--show_properties"], text=True, errors="replace")
+        text = properties(path)
         if "column family name: events" in text:
             found[path] = sorted(map(int, re.findall(r"est sequence number in file: (\d+)", text)))
     return found
 
 
 def scrub(shop: Shop, options: argparse.Namespace) -> None:
-    sst_dump, disk, secret = compile_sst_dump(shop.directory), shop.directory / "n1", secrets.token_hex(12)
+    disk, secret = shop.directory / "n1", secrets.token_hex(12)
     disk.mkdir()
     with ExitStack() as stack:
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2g", "none", disk], check=True)
@@ -94,8 +66,8 @@ def scrub(shop: Shop, options: argparse.Namespace) -> None:
         shop.program.output("append", "gone", "-", typed="".join(lines))
         time.sleep(3)
         shop.stop(1)
-        assert any(name.endswith(".sst") for name in files_with(shop, sst_dump, secret))
-        last_old = max(largest for _, largest in event_files(shop, sst_dump).values())
+        assert any(path.suffix == ".sst" for path in files_with(disk, [secret]))
+        last_old = max(largest for _, largest in event_files(shop).values())
         shop.start(1)
         shop.wait_until_serving()
         subprocess.run(["mount", "-o", f"remount,size={size(disk) * 10 // 7 + RESERVE}", disk], check=True)
@@ -121,11 +93,11 @@ def scrub(shop: Shop, options: argparse.Namespace) -> None:
             shop.wait_until_serving()
             shop.program.output("cluster", "scrub", "--wait")
         shop.stop(1)
-        assert (left := files_with(shop, sst_dump, secret)) == [], f"erased values remain in {left}"
+        assert not (left := files_with(disk, [secret])), f"erased values remain in {list(left)}"
         assert "copies its database" not in shop.log(1) and report["errors"] == 0, report
 
         # Files that were flushed during the first scrub are not old. An open file's inode is not used again.
-        files = event_files(shop, sst_dump).items()
+        files = event_files(shop).items()
         old = {path.stat().st_ino: path.open("rb") for path, (smallest, _) in files if smallest <= last_old}
         shop.start(1)
         shop.wait_until_serving()
@@ -176,14 +148,11 @@ def snapshots(shop: Shop, options: argparse.Namespace) -> None:
     shop.program.output("cluster", "scrub", "--wait")
     incoming, database, sent = shop.directory / "n2/kv/incoming", size(shop.directory / "n1/kv"), 0
 
-    def written() -> int:
-        return int(re.findall(r"^wchar: (\d+)", Path(f"/proc/{shop.nodes[2].pid}/io").read_text(), re.MULTILINE)[0])
-
     with shop.load("--rate=100"):
         for quarter in (1, 2, 3):
             shop.start(2)
             wait_until("more has arrived", partial(has_grown, incoming, database * quarter // 4))
-            sent += written()
+            sent += shop.transferred(2, "wchar")
             shop.kill(2)
         shop.start(2)
         shop.wait_until_caught_up(2)
@@ -248,12 +217,12 @@ def erasure(shop: Shop, options: argparse.Namespace) -> None:
     shop.open("--storage-block-cache-bytes=4MiB")
     shop.grow_to(options.orders)
     shop.program.output("cluster", "scrub", "--wait")
-    customer, counts = shop.customer(), Path(f"/proc/{shop.nodes[1].pid}/io")
+    customer = shop.customer()
 
     def bytes_read(field: str) -> int:
-        before = int(counts.read_text().split()[1])
+        before = shop.transferred(1, "rchar")
         assert shop.ask("erase", BOUNDARY, f"customer={customer}", f"--fields={field}", "--yes")["events"] > 0
-        return int(counts.read_text().split()[1]) - before
+        return shop.transferred(1, "rchar") - before
 
     indexed = bytes_read("email")
     shop.program.output("index", "drop", BOUNDARY, "by_customer")

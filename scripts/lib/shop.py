@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from local_nodes import Nodes, Program, free_addresses, request, stop, wait_until
 
@@ -16,6 +16,16 @@ HOURS = 4 * 3600
 ARCHIVE = ["--archive-url=archive", "--archive-key-file=archive.key"]
 KEY_RETENTION = "10s"
 """A large store has idempotency keys only for a small share of its events."""
+SHORT_LOG = ["--raft-segment-bytes=4MiB", "--raft-snapshot-log-bytes=4MiB", "--raft-keep-log-bytes=1MiB"]
+SHORT_LOG += ["--limits-max-event-bytes=128KiB", "--limits-max-save-bytes=256KiB", "--sequencer-entry-bytes=256KiB"]
+SHORT_LOG += ["--limits-max-entry-bytes=1MiB"]
+SCALED = ["--storage-table-file-bytes=1MiB", "--storage-compress-above-bytes=4MiB", "--archive-part-bytes=1MiB"]
+"""With these two, a store of a few MiB has what a large one has: cuts of the log, many files, and compression."""
+
+
+def setting_of(flag: str) -> str:
+    """Seeded faults add up, so each is a setting of its own."""
+    return flag if flag.startswith("--fault=") else flag.partition("=")[0]
 
 
 class Shop(Nodes):
@@ -41,13 +51,18 @@ class Shop(Nodes):
         founder = [f"--node-id={number}", f"--initial-members={members}"]
         role = founder if number <= self.size else [f"--join={self.addresses[0]}", "--learner"]
         listen = [f"--listen={self.address_of(number)}", f"--peer-listen={self.peer_addresses[number - 1]}"]
-        chosen = {flag.partition("=")[0]: flag for flag in [*self.flags, *flags]}.values()
+        chosen = {setting_of(flag): flag for flag in [*self.flags, *flags]}.values()
         with (self.directory / f"n{number}.log").open("ab") as log:
             words = ["server", f"--data-dir=n{number}", *role, *listen, *chosen]
             self.nodes[number] = (build or self.server).start(*words, stderr=log.fileno())
 
     def log(self, number: int) -> str:
         return (self.directory / f"n{number}.log").read_text()
+
+    def transferred(self, number: int, count: Literal["rchar", "wchar"]) -> int:
+        """The bytes that a node has read or written since its start."""
+        lines = Path(f"/proc/{self.nodes[number].pid}/io").read_text().splitlines()
+        return int(dict(line.split(": ") for line in lines)[count])
 
     def stop(self, number: int) -> None:
         stop([self.nodes.pop(number)])
