@@ -237,6 +237,11 @@ relays() { "$built/chaos" relay --part interruptions --rounds 1 --engine "$1" --
 subscribers() { "$built/chaos" subscriptions --part failover --kills 2 --engine "$1"; }
 cancellations() { "$built/chaos" schedules --part races --races 1000 --engine "$1"; }
 consumers() { "$built/chaos" groups --part settle --events 5000 --kills 1 --engine "$1"; }
+# Table files are searched with RocksDB's own tool, which is linked with the prebuilt library.
+can_search_tables() {
+    scripts/setup/rocksdb-prebuilt.sh >/dev/null || { skip "the search of table files needs the prebuilt RocksDB"; return 1; }
+}
+scrubbed_files() { scripts/check/check-scrubs.py "$built/tidemark" "$@"; }
 demo() { (cd "$built" && ./tidemark demo --engine "$1"); }
 
 tier_test-faults() {
@@ -278,6 +283,7 @@ tier_test-faults() {
         side_by_side relays sqlite "${NATS_SERVERS%%:*}" -- relays rocksdb "${NATS_SERVERS##*:}"
     step "subscribers and cancellations on SQLite" side_by_side subscribers sqlite -- cancellations sqlite
     step "consumer groups on RocksDB" consumers rocksdb
+    ! can_search_tables || step "no file has erased values after a snapshot and a scrub" scrubbed_files --seed 4 --steps 0 --crowds 800
     step "demo on RocksDB" demo rocksdb
     [ -n "${AFTER_TEST:-}" ] || step "demo on SQLite" demo sqlite
 }
@@ -405,9 +411,16 @@ check_neighbours() {
     local replay="make nightly ONLY=neighbours SEED=$SEED MINUTES=0"
     step "seeded faults: each judge of the neighbours catches one" beside_neighbours "${clustered_nats[1]}" --seed "$SEED" --seeded-faults
 }
+scrubs() { scrubbed_files --seed "$1"; }
+check_scrubs() {
+    can_search_tables || return 0
+    step "erasures, snapshots and scrubs from seed $SEED" explore "$(share 15)" scrubs
+    local replay="make nightly ONLY=scrubs SEED=$SEED MINUTES=0"
+    step "seeded faults: erased values in a dropped index are found, and then scrubbed" scrubbed_files --seed "$SEED" --seeded-faults
+}
 
 tier_nightly() {
-    local deadline clustered_nats parts=(packages properties nemeses neighbours histories sites simulations fuzzing) is_privileged=false
+    local deadline clustered_nats parts=(packages properties nemeses neighbours scrubs histories sites simulations fuzzing) is_privileged=false
     MINUTES=${MINUTES:-60} SEED=${SEED:-$((RANDOM << 15 | RANDOM))}
     [[ $MINUTES,$SEED =~ ^(0|[1-9][0-9]{0,4}),(0|[1-9][0-9]{0,14})$ ]] ||
         { echo "MINUTES and SEED must be whole numbers, but are $MINUTES and $SEED" >&2; exit 2; }
@@ -441,6 +454,7 @@ tier_nightly() {
     ! wants properties || step "property tests from seed $SEED" explore "$(share 15)" properties
     ! wants nemeses || step "faults on real processes from seed $SEED" explore "$(share 25)" nemeses
     ! wants neighbours || check_neighbours
+    ! wants scrubs || check_scrubs
     ! wants histories || step "whole histories from seed $SEED" explore "$(share 25)" histories
     ! wants sites || step "histories on two sites from seed $SEED" explore "$(share 25)" sites
     ! wants simulations || step "simulations from seed $SEED" explore "$(share 65)" simulations
