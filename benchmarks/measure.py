@@ -23,7 +23,7 @@ from tables.figures import Settings, progress
 
 ALL = ["peers", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
 OTHERS = ["builds", "counts", "schemas", "profile", "console", "clients", "rush", "projections", "models", "retention", "archive", "soak"]
-OTHERS += ["restarts", "zones", "links", "neighbours", "upkeep", "backlogs", "stalled"]
+OTHERS += ["restarts", "zones", "links", "neighbours", "upkeep", "erasures", "backlogs", "stalled"]
 SLOW_SYNCS = ["peers", "--slow-syncs", "--only", "conditions", "decisions"]
 RELEASE = TARGET / "dist/tidemark"
 SECONDS_MIN = 3
