@@ -112,9 +112,8 @@ mod seeded_faults {
 
     #[test]
     fn a_job_that_outlives_its_transfer_stops_the_receiver() {
-        fails_as(run, 51, SeededFault::JobOutlivesTransfer, |failure| {
-            matches!(failure, Failure::Panicked(_))
-        });
+        let has_stopped = |failure: &Failure| failure.to_string().contains("stopped by itself");
+        fails_as(run, 126, SeededFault::JobOutlivesTransfer, has_stopped);
     }
 
     #[test]
