@@ -93,9 +93,11 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
         return replay::to_cluster(&caller, requests, args.yes, output).await;
     }
     let given = args.query.or(args.flagged_query).map(|query| query.0);
-    let query = match args.each.zip(args.values_from) {
-        Some((name, path)) => Some(values::query(&name, &path, given)?),
-        None => given,
+    let (values, query) = match args.each.zip(args.values_from) {
+        Some((name, path)) => {
+            values::read(&name, &path, given).map(|(values, query)| (values, Some(query)))?
+        }
+        None => (values::Values::default(), given),
     };
     let request = EraseRequest {
         boundary: args.boundary.unwrap_or_default(),
@@ -107,11 +109,14 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
         id: args.id.unwrap_or_default(),
         ..Default::default()
     };
-    let response = if args.yes {
+    let mut response = if args.yes {
         confirm(&caller, request, args.record.as_deref()).await?
     } else {
         caller.erase(&request).await?
     };
+    if let Some(report) = &mut response.report {
+        values.warn_of_unmatched(report);
+    }
     report::print(response, output)
 }
 

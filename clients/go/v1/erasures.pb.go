@@ -464,8 +464,11 @@ type ErasureReport struct {
 	Warnings []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// False from a release below feature level 24.
 	FollowsRenames bool `protobuf:"varint,8,opt,name=follows_renames,json=followsRenames,proto3" json:"follows_renames,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The values that the query compares with by `=` or `in`, and through which it matches no event. Types are left out. Empty if an
+	// earlier call has changed events for this erasure, and from earlier releases.
+	UnmatchedValues []string `protobuf:"bytes,9,rep,name=unmatched_values,json=unmatchedValues,proto3" json:"unmatched_values,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ErasureReport) Reset() {
@@ -552,6 +555,13 @@ func (x *ErasureReport) GetFollowsRenames() bool {
 		return x.FollowsRenames
 	}
 	return false
+}
+
+func (x *ErasureReport) GetUnmatchedValues() []string {
+	if x != nil {
+		return x.UnmatchedValues
+	}
+	return nil
 }
 
 // As the fields of `Erasure`.
@@ -851,7 +861,7 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\x0edropped_events\x18\f \x01(\x04R\rdroppedEvents\x12%\n" +
 	"\x0eparked_reasons\x18\r \x01(\x04R\rparkedReasons\x12\x1a\n" +
 	"\barchived\x18\x0e \x01(\bR\barchived\x12A\n" +
-	"\x0earchived_until\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rarchivedUntil\"\xa6\x02\n" +
+	"\x0earchived_until\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rarchivedUntil\"\xd1\x02\n" +
 	"\rErasureReport\x12\x18\n" +
 	"\amatches\x18\x01 \x01(\x04R\amatches\x123\n" +
 	"\aremoved\x18\x02 \x03(\v2\x19.tidemark.v1.RemovedFieldR\aremoved\x12\x12\n" +
@@ -861,7 +871,8 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\vother_names\x18\x06 \x03(\tR\n" +
 	"otherNames\x12\x1a\n" +
 	"\bwarnings\x18\a \x03(\tR\bwarnings\x12'\n" +
-	"\x0ffollows_renames\x18\b \x01(\bR\x0efollowsRenames\"\x91\x01\n" +
+	"\x0ffollows_renames\x18\b \x01(\bR\x0efollowsRenames\x12)\n" +
+	"\x10unmatched_values\x18\t \x03(\tR\x0funmatchedValues\"\x91\x01\n" +
 	"\rErasureCounts\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1a\n" +
 	"\bcontexts\x18\x02 \x01(\x04R\bcontexts\x12%\n" +

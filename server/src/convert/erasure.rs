@@ -110,6 +110,7 @@ pub(crate) fn to_response(
         other_names: report.other_names.clone(),
         warnings,
         follows_renames: true,
+        unmatched_values: report.unmatched_values.clone(),
         spared: report.spared,
         changed: Some(v1::ErasureCounts { events, contexts, dropped_events, parked_reasons }),
     };

@@ -17,6 +17,7 @@ mod scope;
 mod selection;
 #[cfg(test)]
 mod tests;
+mod unmatched;
 mod values;
 
 pub(crate) use catalog::is_about_erasure;

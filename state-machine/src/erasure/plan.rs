@@ -21,6 +21,7 @@ use super::{
     kept::Kept,
     report::LISTED_MAX,
     scope::{OtherNames, Scope},
+    unmatched::MetCriteria,
     values::RemovedValues,
 };
 use crate::{
@@ -145,6 +146,14 @@ impl Planner {
         Self { pass, ..self }
     }
 
+    /// The query of each part of the scope.
+    fn queries(&self) -> Vec<&Query> {
+        [&self.request.query]
+            .into_iter()
+            .chain(self.others.of_types.values().map(|(query, _)| query))
+            .collect()
+    }
+
     fn indexed(
         &self,
         view: &dyn Snapshot,
@@ -154,8 +163,7 @@ impl Planner {
         if self.pass == Pass::Repeat || self.request.query.criteria.is_empty() {
             return Ok(None);
         }
-        let queries = self.others.of_types.values().map(|(query, _)| query).chain([&self.request.query]);
-        indexed::find(view, boundary, queries, self.request.until_ms, budget)
+        indexed::find(view, boundary, self.queries().into_iter(), self.request.until_ms, budget)
     }
 
     /// Reads the events and all contexts of `boundary`. The view must have all steps of the previous plan.
@@ -175,6 +183,7 @@ impl Planner {
             .map(|all| all.iter().take(LISTED_MAX).cloned().collect());
         let found = Found {
             report: Report { reach, other_names, ambiguous, ..Report::default() },
+            met: self.is_first.then(|| MetCriteria::none_of(&self.queries())),
             ..Found::default()
         };
         let indexed = self.indexed(view, boundary, budget)?;
@@ -198,7 +207,8 @@ impl Planner {
         })?;
         search.groups()?;
 
-        let Found { mut report, matches, targets, kept, .. } = search.found;
+        let Found { mut report, matches, targets, kept, met, .. } = search.found;
+        report.unmatched_values = met.map(|met| met.unmatched_values(&self.queries())).unwrap_or_default();
         let is_first = std::mem::take(&mut self.is_first);
         if let Some(mut kept) = kept {
             report.would_store = kept.search_request(&self.request);

@@ -44,6 +44,8 @@ pub struct Report {
     pub skips_other_events: bool,
     /// It removes more than [`SEARCHED_MAX`](super::SEARCHED_MAX) values, so `kept` lacks the places of the others.
     pub skips_values: bool,
+    /// The values that the query compares with, and through which it matches no event. Empty once it has changed events.
+    pub unmatched_values: Vec<String>,
 }
 
 impl Report {

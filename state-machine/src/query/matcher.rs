@@ -108,7 +108,25 @@ impl Matcher {
             &mut many
         });
         unmet.copy_from_slice(&self.test_counts);
-        let progress = &mut Progress { alive: unmet.len(), unmet };
+        self.decide(fields, &mut Progress { alive: unmet.len(), unmet })
+    }
+
+    /// The index of a criterion that `event` meets, among those that are not `skipped`.
+    pub(crate) fn met_criterion(&self, event: &Event, skipped: &[bool]) -> Option<usize> {
+        let counts = self.test_counts.iter().zip(skipped);
+        let mut unmet =
+            Vec::from_iter(counts.map(|(count, is_skipped)| if *is_skipped { FAILED } else { *count }));
+        let alive = unmet.iter().filter(|count| **count != FAILED).count();
+        if alive == 0 || !self.decide(&mut LazyFields::of(event), &mut Progress { alive, unmet: &mut unmet })
+        {
+            return None;
+        }
+        unmet.iter().position(|count| *count == 0)
+    }
+
+    /// Runs tests until one criterion is met, or all have failed.
+    #[inline]
+    fn decide(&self, fields: &mut LazyFields<'_>, progress: &mut Progress<'_>) -> bool {
         let of_store = self.of_store.iter().find_map(|(field, tests)| {
             let value = field.value(fields.event());
             progress.take(tests, &Values::of(value.iter().map(Value::scalar)), false)

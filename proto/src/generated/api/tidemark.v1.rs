@@ -14188,6 +14188,10 @@ pub struct ErasureReport {
     /// False from a release below feature level 24.
     #[prost(bool, tag = "8")]
     pub follows_renames: bool,
+    /// The values that the query compares with by `=` or `in`, and through which it matches no event. Types are left out. Empty if an
+    /// earlier call has changed events for this erasure, and from earlier releases.
+    #[prost(string, repeated, tag = "9")]
+    pub unmatched_values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// As the fields of `Erasure`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -24,6 +24,7 @@ use crate::{
         kept::Kept,
         report::{LISTED_MAX, shortened},
         selection::overlap,
+        unmatched::MetCriteria,
     },
     fault::Fault,
     query::{Comparison, Operator, Query, Tag},
@@ -43,6 +44,8 @@ pub(super) struct Search<'a> {
 pub(super) struct Found {
     pub(super) report: Report,
     pub(super) name_bytes: usize,
+    /// Nothing if the report lists no unmatched values.
+    pub(super) met: Option<MetCriteria>,
     pub(super) matches: BTreeSet<Target>,
     /// With the bytes of their rows, and their part of the scope.
     pub(super) targets: BTreeMap<Target, (usize, usize)>,
@@ -115,6 +118,12 @@ impl Search<'_> {
         let is_marked = !request.id.is_empty() && event.stored.erasure == request.id;
         if !is_match && !is_marked {
             return Ok(());
+        }
+        if is_marked {
+            // An earlier attempt may have erased the fields that the query asks for.
+            found.met = None;
+        } else if let Some(met) = &mut found.met {
+            met.add(scope, &event);
         }
         // An event that has fired is a save of its own.
         let origin = match target {

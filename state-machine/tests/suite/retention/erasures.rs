@@ -261,6 +261,10 @@ impl History {
             });
             // Only the first plan's is used, and later ones miss the changed events.
             plan.report.reach = scanned.report.reach.clone();
+            // All erasures here have one id, so from the second on, a scan takes the changed events for those of an earlier attempt.
+            if !matches!(self.generations, [1, 0] | [0, 1]) {
+                plan.report.unmatched_values.clone_from(&scanned.report.unmatched_values);
+            }
             assert_eq!(
                 (&plan.steps, plan.report),
                 (&scanned.steps, scanned.report),
