@@ -3,6 +3,8 @@
 //! The successor knows the last event id that it began with. A time would not do: an event that was scheduled before that point
 //! happens after it, on both sites.
 
+mod warnings;
+
 use std::{collections::BTreeMap, path::PathBuf};
 
 use clap::Args;
@@ -10,7 +12,7 @@ use tidemark_client::{ApiError, Client, Credentials, Error};
 use tidemark_proto::{
     text::event_lines::{milliseconds, ndjson, scheduled_ndjson, unsaved_ndjson},
     v1::{
-        Ancestor, Event, EventToSave, GetWriteContextRequest, ListScheduledRequest, Position,
+        Ancestor, Condition, Event, EventToSave, GetWriteContextRequest, ListScheduledRequest, Position,
         event_to_save::Delivery,
     },
 };
@@ -46,28 +48,39 @@ pub(super) async fn run(connection: &Connection, args: SalvageArgs, output: Outp
     let replaced = Client::connect(options).await?;
     let point = point_of_recovery(&successor, &replaced).await?;
     let salvage = Salvage::begin(&replaced, args.boundary, point).await?;
+    warnings::print(&successor, &salvage).await?;
 
     // An event that happens between the two searches is found by both.
     let mut scheduled = salvage.scheduled().await?;
+    let mut fired = Vec::new();
     let mut happened = 0;
+    let mut expiring = 0;
     let mut pages = salvage.pages();
     while let Some(events) = pages.next(&replaced, PAGE).await? {
         for event in events {
-            if salvage.is_lost(&event).await? {
-                scheduled.remove(&id_of(&event));
-                output.record(ndjson(&event))?;
-                happened += 1;
+            match salvage.lost(event).await? {
+                Some(deadline) if deadline.condition.is_some() => fired.push(deadline),
+                Some(event) => {
+                    scheduled.remove(&id_of(&event));
+                    output.record(ndjson(&event))?;
+                    happened += 1;
+                    expiring += u64::from(event.expires_at.is_some());
+                }
+                None => {}
             }
         }
     }
     // They come last, so that a deadline that is due sees all facts.
-    for event in scheduled.values() {
+    for event in fired.iter().chain(scheduled.values()) {
         output.record(salvage.scheduled_line(event))?;
+    }
+    if expiring > 0 {
+        warn(format!("`append` begins the lifetime of {} again", counted(expiring, "expiring event")));
     }
     note(format!(
         "the replaced cluster has appended {} and {} after {}",
         counted(happened, "event"),
-        counted(scheduled.len() as u64, "scheduled event"),
+        counted((fired.len() + scheduled.len()) as u64, "scheduled event"),
         moment(salvage.point.clock_ms)
     ));
     Ok(())
@@ -91,6 +104,7 @@ async fn point_of_recovery(successor: &Client, replaced: &Client) -> Result<Ance
 struct Salvage<'a> {
     replaced: &'a Client,
     boundary: String,
+    incarnation: u64,
     point: Ancestor,
     /// Where its lost events begin at the earliest. Nothing: the boundary is younger than the point, so all of it is lost.
     from: Option<Position>,
@@ -109,7 +123,7 @@ impl<'a> Salvage<'a> {
             warn("retention has removed events after the point, and they are not among these");
             from = from.map(|_| Position { prepare_position: cut.prepare_position + 1, ..cut });
         }
-        Ok(Self { replaced, boundary, point, from })
+        Ok(Self { replaced, boundary, incarnation: known.incarnation, point, from })
     }
 
     fn pages(&self) -> Pages {
@@ -118,32 +132,42 @@ impl<'a> Salvage<'a> {
         pages
     }
 
-    /// Whether the successor lacks the append of `event`. A conditional event gets a new id when it happens, so there the append
-    /// that has scheduled it counts.
-    async fn is_lost(&self, event: &Event) -> Result<bool, CliError> {
-        if self.from.is_none() {
-            return Ok(true);
-        }
-        if id_of(event) <= self.point.last_event_id {
-            return Ok(false);
-        }
+    /// `event`, if the successor lacks its append. A conditional event gets a new id when it happens, so there the append that has
+    /// scheduled it counts. It also gets its `fire_if` back, because the successor may have facts that prevent it.
+    async fn lost(&self, event: Event) -> Result<Option<Event>, CliError> {
+        let is_all_lost = self.from.is_none();
         let appended_ms = event.date_appended.as_ref().map_or(0, milliseconds);
         let point_ms = i128::from(self.point.clock_ms);
-        if event.condition.is_some() || appended_ms != point_ms {
-            return Ok(appended_ms >= point_ms);
+        if !is_all_lost && (id_of(&event) <= self.point.last_event_id || appended_ms < point_ms) {
+            return Ok(None);
+        }
+        let may_have_fired = event.date_created != event.date_appended || appended_ms == point_ms;
+        if !may_have_fired {
+            return Ok(Some(event));
         }
         let request = GetWriteContextRequest {
             boundary: self.boundary.clone(),
             write_id: event.write_id.clone(),
-            count: 1,
             ..Default::default()
         };
-        match self.replaced.get_write_context(request).await {
-            Ok(context) => Ok(!(1..=self.point.last_event_id).contains(&context.scheduled_by)),
-            // A conditional event has a context, and this append has lost its first event.
-            Err(Error::Api(ApiError::NotFound { .. })) => Ok(true),
-            Err(error) => Err(error.into()),
+        let context = match self.replaced.get_write_context(request).await {
+            Ok(context) if context.scheduled_by > 0 => context,
+            // A conditional event has a context, so an append that has lost its first event is none.
+            Ok(_) | Err(Error::Api(ApiError::NotFound { .. })) => return Ok(Some(event)),
+            Err(error) => return Err(error.into()),
+        };
+        if !is_all_lost && context.scheduled_by <= self.point.last_event_id {
+            return Ok(None);
         }
+        if !context.erased_fields.is_empty() {
+            warn(format!(
+                "an erasure has replaced values in the fire_if of a {} by `exists`: correct or remove its line",
+                event.event_type
+            ));
+        }
+        let condition =
+            Condition { handle: context.scheduled_by, fire_if: context.observations, next_index: 0 };
+        Ok(Some(Event { condition: Some(condition), ..event }))
     }
 
     /// The lost events that have not happened, by their ids.

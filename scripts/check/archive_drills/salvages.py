@@ -10,6 +10,7 @@ DELAYS_SECONDS = (5, 20, 80)
 MONTH_SECONDS = 30 * 86_400
 # The leader looks for due deadlines and for events to remove at least once in this time.
 PASS_SECONDS = 2
+DECIDED_ALONE = {"dropped", "cancelled", "fired", "moot"}
 
 
 def deadline(name: str, seconds: float, fire_if: str = "") -> dict[str, object]:
@@ -36,7 +37,10 @@ def scheduled(site: Site) -> list[str]:
 def append_unarchived(old: Site) -> None:
     old.put("name=plain")
     old.put("name=scheduled", "--in=30d")
-    old.append("payments", deadline("fired", 0.1))
+    old.append("payments", deadline("fired", 0.1), deadline("moot", 0.1, "none: @type=Paid and settles=dropped"))
+    old.run("put", "people", "Moved", "name=moved", "customer=c-7", "town=Ulm", "--ttl=30d")
+    old.run("boundary", "delete", "carts", "--confirm=carts")
+    until("the name is free", lambda: old.attempt("boundary", "create", "carts").returncode == 0)
     old.run("boundary", "create", "refunds")
     old.run("put", "refunds", "Refunded", "name=young")
     old.run("boundary", "create", "parcels")
@@ -51,7 +55,9 @@ def diverge(drill: Drill, seconds: int) -> tuple[Site, Site, float] | None:
     old = drill.site(f"old{seconds}", 1, {"archive.url": mount}).start()
     old.run("boundary", "create", "payments")
     old.run("boundary", "create", "clicks", f"--keep={seconds // 2}s")
-    old.run("boundary", "create", "sessions")
+    for boundary in ("sessions", "people", "carts"):
+        old.run("boundary", "create", boundary)
+    old.run("put", "people", "Registered", "customer=c-7", "town=Kiel")
     old.put("name=archived")
     old.start_archive()
     new = drill.standby(f"new{seconds}", 1, {"archive.url": bucket})
@@ -69,7 +75,7 @@ def diverge(drill: Drill, seconds: int) -> tuple[Site, Site, float] | None:
         if is_in_time:
             assert cancellation.returncode == 0, cancellation
             append_unarchived(old)
-            until("the old site has decided alone", lambda: {"dropped", "cancelled", "fired"} <= set(happened(old)))
+            until("the old site has decided alone", lambda: DECIDED_ALONE <= set(happened(old)))
             earliest_due = time.time() + seconds // 2
             old.append("payments", deadline("pending", seconds // 2))
             old.run("put", "clicks", "Clicked", "name=outdated")
@@ -81,6 +87,20 @@ def diverge(drill: Drill, seconds: int) -> tuple[Site, Site, float] | None:
     drill.report(f"{seconds} s were too short for this machine")
     new.kill()
     return None
+
+
+def check_warnings(new: Site, source: list[str]) -> None:
+    def warnings(boundary: str) -> str:
+        ended = new.attempt("archive", "salvage", boundary, *source)
+        assert ended.returncode == 0, ended
+        return ended.stderr
+
+    assert "warning" not in warnings("payments")
+    assert "deleted carts and created it again" in warnings("carts")
+    before = warnings("people")
+    assert "begins the lifetime of 1 expiring event again" in before and "erasure" not in before, before
+    erasure = new.ask("erase", "people", "customer=c-7", "--fields=town", "--yes")
+    assert erasure["id"] in warnings("people")
 
 
 def salvage(drill: Drill) -> None:
@@ -102,13 +122,14 @@ def salvage(drill: Drill) -> None:
     old.fails("archive", "salvage", "payments", f"--from={new.url}", saying="did not begin with")
     assert new.run("archive", "salvage", "sessions", *source) == ""
     lost = new.run("archive", "salvage", "payments", *source)
-    assert sorted(names(lost)) == ["fired", "pending", "plain", "scheduled"], lost
+    assert sorted(names(lost)) == ["fired", "moot", "pending", "plain", "scheduled"], lost
     assert happened(new) == ["archived", "paid"]
     new.run("append", "payments", typed=lost)
     until("the successor fires the salvaged deadline", lambda: "pending" in happened(new))
     assert happened(new) == ["archived", "paid", "plain", "fired", "pending"]
     assert scheduled(new) == ["scheduled"]
 
+    check_warnings(new, source)
     young = new.run("archive", "salvage", "refunds", *source)
     new.run("boundary", "create", "refunds")
     new.run("append", "refunds", typed=young)
