@@ -48,6 +48,7 @@ DRILLS = {
     "copies": restores.copies,
     "damage": failures.damage,
     "upkeep": failures.upkeep,
+    "old-damage": repairs.old_damage,
     "forced": successors.forced,
     "upgrade": repairs.upgrade,
     "killed": interruptions.killed,

@@ -132,7 +132,9 @@ pub async fn run(connection: &Connection, command: ArchiveCommand, output: Outpu
             output.result(
                 &json!({"restorable_to": to}),
                 format!("all acknowledged appends are archived: restorable to {to}"),
-            )
+            )?;
+            note("that assumes that no object was altered, which only `tidemark archive verify` checks");
+            Ok(())
         }
         ArchiveCommand::Repair { wait, yes } => repair(&connection.client().await?, yes, wait, output).await,
         ArchiveCommand::Salvage(args) => salvage::run(connection, args, output).await,
@@ -166,7 +168,7 @@ async fn start(client: &Client, args: &StartArgs, output: Output) -> Result<(), 
     } else {
         if let Some(at) = ended {
             output.line(format!(
-                "this ends timeline {}, last written at {at}, and the nodes of {} exit if they reach the archive",
+                "this ends timeline {}, last written at {at}, and the nodes of {} exit if they reach the archive and have this cluster's first key",
                 timeline - 1,
                 if response.ended_cluster.is_empty() { "its cluster" } else { &response.ended_cluster }
             ))?;

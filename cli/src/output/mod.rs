@@ -150,7 +150,7 @@ pub fn show_log() {
     // Fails only in a program that logs by itself.
     let _ = tracing_subscriber::fmt()
         .with_env_filter(
-            "tidemark_client::topology=warn,tidemark_client::tls=warn,tidemark_raft::progress=info",
+            "tidemark_client::topology=warn,tidemark_client::tls=warn,tidemark_raft::progress=info,tidemark_raft::archive::plan=warn",
         )
         .with_writer(io::stderr)
         .with_ansi(false)

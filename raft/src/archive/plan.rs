@@ -11,7 +11,7 @@ use tidemark_state_machine::command::FEATURE_LEVEL;
 use tidemark_storage::Db;
 use tokio::time::Instant;
 
-use super::{Archive, Error, Replay, Result, Stop, Tip};
+use super::{Archive, Damage, Error, Replay, Result, Stop, Tip};
 use crate::Progress;
 
 /// An outage of the bucket must not cost the work of hours.
@@ -139,7 +139,10 @@ impl Plan {
     /// Adds to the error of an object the nearest points that do without it. `reached` is the last record and the state of a replay
     /// whose base was intact.
     async fn advise(&self, error: Error, reached: Option<(u64, Progress)>) -> Error {
-        let Error::Object { name, .. } = &error else { return error };
+        let Error::Object { name, damage } = &error else { return error };
+        if matches!(damage, Damage::Format(_) | Damage::Level(_)) {
+            return error;
+        }
         let at = reached.map_or(self.base.record, |(record, _)| record);
         let bases = || self.tip.manifest.bases.iter().filter(|base| base.timeline == self.base.timeline);
         let before = match reached {
@@ -161,9 +164,9 @@ impl Plan {
         };
         let later = self.first_without(name, bases().filter(|base| base.record > at).collect()).await;
         let after = later.map(|later| format!("--until {}", moment(later.clock_ms)));
-        let nearest = before.into_iter().chain(after).reduce(|before, after| format!("{before}, or {after}"));
+        let nearest = before.into_iter().chain(after).reduce(|before, after| format!("{before} or {after}"));
         Error::Refused(format!(
-            "{error}; the nearest points that do not need it: {}. `tidemark archive verify` lists all damage, and what can be restored",
+            "{error}; the nearest points that do not need it: {} (`tidemark archive verify` lists all damage, and what can be restored)",
             nearest.as_deref().unwrap_or("none on this timeline")
         ))
     }

@@ -19,7 +19,12 @@ impl Tip {
 
     /// Whether there is a mark that no complete base follows.
     pub fn awaits_repair(&self) -> bool {
-        self.manifest.bases.last().map_or(0, |newest| newest.record) < self.manifest.doubted_before
+        self.newest_base_record() < self.manifest.doubted_before
+    }
+
+    /// The record after which the newest base of any timeline lies, or 0.
+    pub fn newest_base_record(&self) -> u64 {
+        self.manifest.bases.last().map_or(0, |newest| newest.record)
     }
 
     /// The manifest for a next record that doubts all bases, also one that is being written.
@@ -29,6 +34,22 @@ impl Tip {
 }
 
 impl Archive {
+    /// The record of the last base from which a replay needs the object `name`. A base whose list cannot be read may need it.
+    /// The caller knows that the newest base does not.
+    pub async fn last_base_with(&self, tip: &Tip, name: &str) -> u64 {
+        let record = record::split_name(record::FOLDER, name).map(|(number, _)| number);
+        for base in tip.manifest.bases.iter().rev().skip(1) {
+            let needs_it = match record {
+                Some(number) => base.record < number,
+                None => !self.objects_of(base).await.is_ok_and(|own| own.iter().all(|own| own != name)),
+            };
+            if needs_it {
+                return base.record;
+            }
+        }
+        0
+    }
+
     /// Marks all bases of the timeline of `tip` and of earlier ones, unless they are marked. Returns the end with the mark.
     pub async fn doubt_all(&self, mut tip: Tip) -> Result<Tip> {
         let token = tip.timeline().token;

@@ -201,19 +201,18 @@ impl Writer {
         }
     }
 
-    /// Records that an object of the archive's end `seen` is damaged. If the latest state of that end needs it, all bases are doubted,
-    /// and otherwise all but the newest.
-    pub async fn note_damage(&mut self, seen: &Tip, costs_latest: bool) -> Result<()> {
-        let newest = seen.manifest.bases.last().map_or(0, |base| base.record);
-        let doubted_before = self.tip.manifest.doubted_before;
-        if costs_latest && doubted_before <= newest {
-            self.append_manifest(self.tip.doubting_all()).await
-        } else if doubted_before < newest {
-            self.append_manifest(ArchiveManifest { doubted_before: newest, ..self.tip.manifest.clone() })
-                .await
-        } else {
-            Ok(())
+    /// Records that the bases of the archive's end `seen` are damaged up to the record `until`. If that includes the newest one, all
+    /// bases are doubted, because those that have followed may share its parts.
+    pub async fn note_damage(&mut self, seen: &Tip, until: u64) -> Result<()> {
+        if until < self.tip.manifest.doubted_before {
+            return Ok(());
         }
+        let manifest = if until >= seen.newest_base_record() {
+            self.tip.doubting_all()
+        } else {
+            ArchiveManifest { doubted_before: until + 1, ..self.tip.manifest.clone() }
+        };
+        self.append_manifest(manifest).await
     }
 
     /// Takes a view, and brings the archive to exactly its entry. If the base is wanted `only_for_scrub`, there is none while

@@ -95,6 +95,7 @@ def patience(drill: Drill) -> None:
     until("the commands end", lambda: not restore.is_running() and not verify.is_running())
     assert restore.process.returncode == 0 and digest in restore.log.read_text()
     assert verify.process.returncode == 0
+    assert all("trying again for" in command.log.read_text() for command in (restore, verify))
 
 
 def paused_replay(drill: Drill, name: str) -> Command:

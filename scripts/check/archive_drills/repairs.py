@@ -167,6 +167,11 @@ def repair(drill: Drill) -> None:
     assert drill.bases()[-1] > base
     check_protected(primary, standby, "remembered")
 
+    # The writer can also go on after its last record, so that needs no confirmation.
+    flip_bit(drill, drill.objects("log")[-1])
+    primary.run(*REPAIR)
+    check_protected(primary, standby, "passed")
+
     primary.kill()
     manifest = newest_manifest(drill)
     flip_bit(drill, manifest)
@@ -182,6 +187,23 @@ def repair(drill: Drill) -> None:
     standby.promote()
     standby.wait_for_quorum()
     assert standby.events() == events
+
+
+def old_damage(drill: Drill) -> None:
+    """A missing record hides only the points of earlier bases, however often the writer finds it missing."""
+    primary = drill.primary()
+    primary.start_archive()
+    missing = record_after_base(primary)
+    for _ in range(2):
+        primary.take_base()
+    sound = len([base for base in drill.bases() if base >= missing])
+    (drill.archive / record_name(missing)).unlink()
+    primary.kill()
+    # A new writer lists the archive before it confirms a flush.
+    primary.start().flush()
+    found = find_damage(primary, [record_name(missing)])
+    assert sound >= 2 and len(found["restorable"]) == 2, found
+    assert [window["from"] for window in primary.stored_status()["windows"]] == [found["restorable"][1]["from"]]
 
 
 def upgrade(drill: Drill) -> None:

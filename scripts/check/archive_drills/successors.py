@@ -28,7 +28,7 @@ def abandoned(drill: Drill) -> None:
     until("the earlier bases expire", lambda: old.stored_status()["windows"][0]["from"] > erased_by)
     old.start_archive("--keep=7d", "--base-every=1d")
     old.run("archive", "stop")
-    new.start_archive("--take-over", "--yes", "--keep=7d", "--base-every=1d")
+    new.start_archive("--take-over", "--yes")
     with drill.restored("unerased", "--timeline=1", "--undo-erasures") as copy:
         assert names(copy) == [ERASED]
     assert listed_erasure(new)["archived"]

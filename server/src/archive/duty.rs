@@ -158,6 +158,10 @@ impl Duty<'_> {
             if reports {
                 writer.mend_manifest().await?;
             }
+            if reports && is_awaited {
+                // A successor takes the policy from the manifest, so a flush covers a change of it too.
+                writer.expire().await?;
+            }
             let report = self.report(&writer, shipped, now_ms);
             drop(writer);
             if reports {
@@ -255,12 +259,15 @@ impl Duty<'_> {
             let tidied = self.archive.tidy(&tip, unfinished).await;
             // A late request of an earlier holder may create a retired object again, so each listing is repeated once.
             let is_settled = previous.replace(retired(&tip)) == previous && tidied.is_ok();
-            let costs_latest = match &tidied {
-                Ok(missing) => missing.as_ref().map(|(_, costs_latest)| *costs_latest),
-                Err(error) => matches!(error, Error::Object { .. }).then_some(false),
+            let damaged_until = match &tidied {
+                Ok(Some((_, true))) => Some(tip.newest_base_record()),
+                Ok(Some((Error::Object { name, .. }, false))) | Err(Error::Object { name, .. }) => {
+                    Some(self.archive.last_base_with(&tip, name).await)
+                }
+                Ok(_) | Err(_) => None,
             };
-            if let Some(costs_latest) = costs_latest {
-                self.writer.lock().await.note_damage(&tip, costs_latest).await?;
+            if let Some(until) = damaged_until {
+                self.writer.lock().await.note_damage(&tip, until).await?;
             }
             self.note_tidied(&tip, tidied);
             let next = Instant::now() + if is_settled { TIDY_INTERVAL } else { TIDY_AGAIN };

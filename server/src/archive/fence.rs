@@ -1,6 +1,6 @@
 //! Decides whether this node may serve, or whether another cluster has taken its place (ADR 055).
 
-use std::{convert::Infallible, io::ErrorKind, time::Duration};
+use std::{convert::Infallible, io::ErrorKind, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use tidemark_proto::text::archive as text;
 use tidemark_raft::archive::{Archive, Error, Tip};
@@ -87,6 +87,15 @@ impl Archiver {
         }
     }
 
+    /// Says once that a cluster with a stopped archive would not notice a successor.
+    fn warn_of_blindness(&self, error: &Error) {
+        if !self.own.has_warned_of_blindness.swap(true, Relaxed) {
+            tracing::warn!(
+                "the node cannot tell whether its cluster is superseded, and serves because its archive is stopped: {error}"
+            );
+        }
+    }
+
     async fn consult(&self, row: &ArchiveRow, may_be_wiped: bool) -> Finding {
         let is_started = row.state() == ArchiveState::Started;
         let is_stopped = row.state() == ArchiveState::Stopped;
@@ -104,7 +113,7 @@ impl Archiver {
             Ok(tip) => self.check_not_wiped(&archive, &tip).await,
             Err(Error::Empty) => {}
             // An archive is also stopped because its key or its objects are lost, so only a successor that is seen counts.
-            Err(_) if is_stopped => {}
+            Err(error) if is_stopped => self.warn_of_blindness(&error),
             // A record that is listed but refused may be under a key of the bucket that only the successor has.
             Err(Error::Store { action, source, .. })
                 if action == "list" || source.kind() != ErrorKind::PermissionDenied =>

@@ -23,6 +23,9 @@ use super::{
 /// A check may take many requests, and one that fails must not cost them all.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// A writer that is at work has answered a flush by then.
+const WRITER_PATIENCE: Duration = Duration::from_secs(15);
+
 const EARLIER_RELEASE: &str =
     "the member that writes the archive runs a release without repairs: finish the upgrade, and repeat this";
 
@@ -40,12 +43,25 @@ impl Archiver {
     /// Returns the window that the new base begins.
     pub(crate) async fn repair(&self, confirm: bool, deadline: Instant) -> Result<ArchiveWindow, ApiError> {
         let row = self.started(deadline).await?;
+        self.let_writer_pass_damage(deadline).await?;
         let marked = in_time(self.doubt_all(&row, confirm), deadline).await?;
         let end = self.restorable_end(deadline).await?;
         if end.manifest().doubted_before < marked.manifest().doubted_before {
             return Err(ApiError::invalid("archive", EARLIER_RELEASE));
         }
         Ok(latest_window(&end))
+    }
+
+    /// If the end of the archive is damaged, a writer that still has it in memory can add a sound one. That gives up no points, so a
+    /// repair tries it first.
+    async fn let_writer_pass_damage(&self, deadline: Instant) -> Result<(), ApiError> {
+        let (_, damage) = in_time(async { self.patient_archive()?.readable_tip().await }, deadline).await?;
+        if damage.is_some() {
+            let patience = WRITER_PATIENCE.min(deadline.saturating_duration_since(Instant::now()) / 2);
+            // The next look at the archive shows whether it has worked.
+            _ = self.shipped(Instant::now() + patience).await;
+        }
+        Ok(())
     }
 
     /// Waits for an end of the archive that has everything so far, and none of whose objects is missing. The writer looks for its

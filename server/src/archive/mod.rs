@@ -79,6 +79,8 @@ pub(crate) struct Own {
     superseded: watch::Sender<Option<u64>>,
     /// `archive.superseded = "serve"`.
     serves_if_superseded: AtomicBool,
+    /// The log has said that the node cannot read its stopped archive.
+    has_warned_of_blindness: AtomicBool,
 }
 
 /// The last record that the cluster is known to have written.
