@@ -36,7 +36,8 @@ fn a_history_with_a_restore_and_a_snapshot_repeats() {
 #[test]
 fn the_rules_hold_on_two_sites_and_a_promotion_repeats() {
     // Together these seeds have each kind of move, a warning, three nodes, and a standby that falls back behind damage.
-    let outcomes = [23, 6, 17, 820_187].map(|seed| (seed, run_on_two_sites(seed)));
+    // In the last one, the operator gives the configuration of a lost site that was itself promoted.
+    let outcomes = [23, 6, 17, 820_187, 11_910_006].map(|seed| (seed, run_on_two_sites(seed)));
     for (seed, outcome) in &outcomes {
         if let Err(failure) = &outcome.verdict {
             panic!("{failure}\nREPRODUCE: chaos histories --two-sites --record --seeds {seed}..{}", seed + 1);

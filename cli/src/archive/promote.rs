@@ -58,8 +58,7 @@ pub(super) async fn run(args: PromoteArgs, output: Output) -> Result<(), CliErro
         output.json(&json!({"promoted": args.yes || was_done, "was_done": was_done, "timeline": timeline, "restorable_to": moment(to_ms), "undone_erasures": undone_erasures}))?;
     } else if was_done {
         output.line(format!(
-            "this site was promoted to timeline {timeline} already, so nothing was changed; `tidemark cluster status` shows its cluster. \
-             If that cluster is lost and its nodes are standbys again, run this on one of them with --timeline {timeline}"
+            "this site was promoted to timeline {timeline} already, so nothing was changed; `tidemark cluster status` shows its cluster"
         ))?;
     } else {
         let age = duration_ms(now_ms().saturating_sub(to_ms));

@@ -85,6 +85,8 @@ def check_repeated_promotion(site: Site) -> None:
     assert "nothing was changed" in site.run(*promote)
     refusal = site.fails(*promote, "--timeline=2", saying="which a promotion would stop")
     assert "--force" not in refusal, refusal
+    # Without a node, nothing shows that the site still exists.
+    site.fails(*promote, "--data-dir=absent", "--force", saying="began with the promotion of this site")
     assert site.stored_status()["timeline"] == 2
 
 

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use tidemark_proto::{
-    record::StandbyFile,
+    ClusterIdentity,
+    record::{ArchiveTimeline, StandbyFile},
     text::{archive as text, figures::duration_ms},
 };
 use tidemark_raft::{
@@ -59,7 +60,10 @@ pub async fn promote(
     let file = if is_standby { read_standby_file(&config.data_dir)? } else { None };
     let recent = file.as_ref().and_then(|file| file.cursor.as_ref()).map_or(0, |cursor| cursor.record);
     let mut tip = archive.tip(recent).await.map_err(with_last_resort)?;
-    if let Some(promoted) = earlier_promotion(&tip, founders(config), file.as_ref(), wanted.timeline) {
+    let member = directory.ok().flatten();
+    if is_of_newest(&tip, founders(config), file.as_ref(), member.as_ref())
+        && let Some(promoted) = earlier_promotion(&tip, founders(config), wanted.timeline)
+    {
         return Ok(promoted);
     }
     let archive = archive.with_patience(PATIENCE).at_site(founders(config));
@@ -81,7 +85,7 @@ pub async fn promote(
     let mut warnings = Vec::new();
     if !wanted.force && !seeded!(PromotesUnchecked) {
         let unchecked = format!("there is no standby in {dir}, so nothing shows that a site would take over");
-        let is_member = directory.is_ok_and(|member| member.is_some());
+        let is_member = member.is_some();
         if is_member && is_own {
             return Err(refused(format!(
                 "{dir} belongs to the cluster that has timeline {}, which a promotion would stop: run this where a standby of \
@@ -130,19 +134,33 @@ pub async fn promote(
     })
 }
 
-/// The result of the promotion that has begun the newest timeline, if this command repeats it. A standby that has come too late
-/// for that promotion needs another one.
-fn earlier_promotion(
+/// Whether the directory shows that a site has followed the newest timeline's promotion, or is going to. The configuration alone does
+/// not: it may be that of a site which was promoted long ago, and is lost now.
+fn is_of_newest(
     tip: &Tip,
     founders: [u8; 16],
     standby: Option<&StandbyFile>,
-    named: Option<u64>,
-) -> Option<Promoted> {
+    member: Option<&Identity>,
+) -> bool {
+    let newest = tip.timeline();
+    if let Some(standby) = standby {
+        // A standby that has come too late for that promotion needs another one.
+        let is_late = standby.first_token == newest.token || !tip.has_timeline(standby.first_token);
+        return standby.founders == founders[..] && !is_late;
+    }
+    let Some(member) = member else { return false };
+    let cluster = ClusterIdentity::new(member.cluster_id, None).to_string();
+    let has_written = |timeline: &ArchiveTimeline| timeline.cluster_identity.starts_with(&cluster);
+    // Until the promoted cluster writes, the archive knows only the clusters that it has replaced.
+    let is_unknown = newest.cluster_identity.is_empty() && !tip.manifest().timelines.iter().any(has_written);
+    has_written(&newest) || is_unknown
+}
+
+/// The result of the promotion that has begun the newest timeline, if this command repeats it.
+fn earlier_promotion(tip: &Tip, founders: [u8; 16], named: Option<u64>) -> Option<Promoted> {
     let [.., ended, newest] = &*tip.manifest().timelines else { return None };
     let promotion = newest.promotion.as_ref().filter(|promotion| promotion.founders == founders[..])?;
-    let is_late =
-        standby.is_some_and(|file| file.first_token == newest.token || !tip.has_timeline(file.first_token));
-    if is_late || named.is_some_and(|id| id != ended.id) {
+    if named.is_some_and(|id| id != ended.id) {
         return None;
     }
     let last = tip.windows().into_iter().rfind(|window| window.timeline == promotion.timeline);
