@@ -5,6 +5,7 @@
 mod budget;
 mod compile;
 mod dialect;
+mod disagreements;
 mod fields;
 mod gaps;
 mod infer;
@@ -21,6 +22,7 @@ mod validate;
 pub use budget::{Budget, OverBudget};
 pub use compile::{InvalidSchema, canonical};
 pub use dialect::{declared_form, warnings};
+pub use disagreements::{Disagreement, Disagreements};
 pub use gaps::Gap;
 pub use infer::Inference;
 pub use renames::{field_of, may_rename};

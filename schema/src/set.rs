@@ -10,6 +10,7 @@ use tidemark_proto::names::CONTEXT_ATTRIBUTES;
 use crate::{
     budget::{Budget, OverBudget},
     compile::{InvalidSchema, compile},
+    disagreements::{self, Disagreements},
     fields::{Fields, find_narrowed},
     json::{DEPTH_MAX, Json},
     misfit::Misfit,
@@ -123,6 +124,21 @@ impl Schemas {
             let _ = find_narrowed([earlier, latest], &mut names, budget);
         }
         names
+    }
+
+    /// In a strict boundary, the fields on which the latest schema of a type disagrees with another accepted one.
+    pub fn disagreements(&self, event_type: &str) -> Disagreements {
+        let mut found = Disagreements::new();
+        let budget = &mut Budget::full(0);
+        let known = self.types.get(event_type).filter(|_| self.is_strict);
+        if let Some([earlier @ .., latest]) = known.map(|known| &*known.accepted) {
+            // It decides only about a warning.
+            let _ = earlier
+                .iter()
+                .rev()
+                .try_for_each(|earlier| disagreements::find([earlier, latest], &mut found, budget));
+        }
+        found
     }
 
     /// Validates an event. One that exceeds its [full budget](Budget::full) fits no schema.

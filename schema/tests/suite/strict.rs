@@ -50,3 +50,39 @@ fn unknown_names_are_reported_or_refused() {
     schema["x-additionalAttributes"] = false.into();
     assert_eq!(judged(&[&schema], "{}", &["tag", "tags"]), "the attribute tags is not in x-attributes");
 }
+
+#[test]
+fn a_declaration_finds_each_field_on_which_schemas_disagree() {
+    let text = json!({"type": "string"});
+    let time =
+        |pattern| json!({"type": "string", "x-stored-as": {"format": "date-time", "pattern": pattern}});
+    let integer =
+        |maximum: u64| json!({"type": "integer", "x-stored-as": {"minimum": 0, "maximum": maximum}});
+    let object = |field: &Value| json!({"type": "object", "properties": {"a": field}});
+    let list = |item: &Value| json!({"type": "array", "items": item});
+    let union = json!({"anyOf": [object(&json!({"const": 1})), object(&json!({"const": 2}))]});
+    for (one, other, expected) in [
+        (json!({"anyOf": [text, {"type": "null"}]}), text.clone(), r#"{"f": {Null}}"#),
+        (json!({"type": ["array", "null"]}), list(&text), r#"{"f": {Null}}"#),
+        (text.clone(), json!({"enum": ["express"]}), r#"{"f": {Enum}}"#),
+        (json!({"enum": ["a", "b", null]}), json!({"enum": ["a"]}), r#"{"f": {Null, Enum}}"#),
+        (json!({"enum": ["a", "b"]}), json!({"type": "string", "enum": ["b", "a"]}), "{}"),
+        (integer(1_000), integer(999), r#"{"f": {Range}}"#),
+        (json!({"type": "integer"}), json!({"type": "number"}), r#"{"f": {Precision}}"#),
+        (time("000Z$"), time("000000Z$"), r#"{"f": {Precision}}"#),
+        (list(&object(&text)), list(&object(&integer(9))), r#"{"f.a": {Type}}"#),
+        (union.clone(), union, "{}"),
+    ] {
+        for pair in [[&one, &other], [&other, &one]] {
+            let mut schemas = Schemas::strict();
+            schemas
+                .add("T", &json!({"properties": {"f": pair[0], "dropped": text}}).to_string(), true)
+                .unwrap();
+            schemas.add("T", &json!({"properties": {"f": {"type": "boolean"}}}).to_string(), false).unwrap();
+            schemas
+                .add("T", &json!({"properties": {"f": pair[1], "added": text}}).to_string(), true)
+                .unwrap();
+            assert_eq!(format!("{:?}", schemas.disagreements("T")), expected, "{pair:?}");
+        }
+    }
+}

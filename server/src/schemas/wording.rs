@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fmt::Display};
 
 use tidemark_proto::{ApiError, query_text::name_text, text::figures::grouped, v1};
-use tidemark_schema::{Gap, InvalidSchema, Slip, SlipKind};
+use tidemark_schema::{Disagreement, Disagreements, Gap, InvalidSchema, Slip, SlipKind};
 
 use crate::config::most_similar;
 
@@ -130,4 +130,26 @@ pub(crate) fn narrowed(boundary: &str, event_type: &str, names: BTreeSet<String>
         "the new schema of {event_type} in {boundary} has an x-stored-as for {names}, which also binds older releases. \
          If their appends are refused, take it back with `tidemark type withdraw`"
     )
+}
+
+/// One sentence for each field, so that none is cut off a list.
+pub(crate) fn disagreements(
+    boundary: &str,
+    event_type: &str,
+    found: Disagreements,
+) -> impl Iterator<Item = String> {
+    found.into_iter().map(move |(field, kinds)| {
+        let words = kinds.into_iter().map(|kind| match kind {
+            Disagreement::Null => "null",
+            Disagreement::Enum => "the allowed values",
+            Disagreement::Range => "the range",
+            Disagreement::Precision => "the precision",
+            _ => "the JSON type",
+        });
+        format!(
+            "the schemas of {event_type} in {boundary} disagree about {} in {field:.256}, so one release may append what another \
+             cannot decode: let their types agree, or retire the schemas that no running release has",
+            Vec::from_iter(words).join(" and ")
+        )
+    })
 }

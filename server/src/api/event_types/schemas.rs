@@ -77,10 +77,20 @@ impl Api {
                 let (row, places) = with_declared(before, &declared, is_legacy)?;
                 let compiled = (row.schemas.len() > known).then(|| compile(&row, is_legacy)).transpose()?;
                 let changed = BTreeSet::from_iter(row.schemas[known..].iter().map(|new| &new.event_type));
-                let mut warnings = Vec::from_iter(changed.into_iter().filter_map(|event_type| {
-                    let narrowed = compiled.as_ref()?.narrowed(event_type);
-                    (!narrowed.is_empty()).then(|| wording::narrowed(&name, event_type, narrowed))
-                }));
+                let mut warnings = Vec::new();
+                for (compiled, event_type) in
+                    compiled.iter().flat_map(|all| changed.iter().map(move |one| (all, one)))
+                {
+                    let narrowed = compiled.narrowed(event_type);
+                    warnings.extend(
+                        (!narrowed.is_empty()).then(|| wording::narrowed(&name, event_type, narrowed)),
+                    );
+                    warnings.extend(wording::disagreements(
+                        &name,
+                        event_type,
+                        compiled.disagreements(event_type),
+                    ));
+                }
                 for at in BTreeSet::from_iter(&places) {
                     let SchemaRow { event_type, number, schema, retired, .. } = &row.schemas[*at];
                     let mut own = tidemark_schema::warnings(schema, *at >= known, is_legacy);
