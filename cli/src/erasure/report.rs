@@ -1,7 +1,10 @@
 //! Prints what an erasure removes, and what it does not reach.
 
 use serde_json::{Value, json};
-use tidemark_proto::v1::{EraseResponse, Erasure, ErasureReport, ErasureState};
+use tidemark_proto::{
+    text::erasure::misses,
+    v1::{EraseResponse, Erasure, ErasureReport, ErasureState},
+};
 use tidemark_state_machine::erasure::KEPT_CONDITION;
 
 use crate::{
@@ -25,31 +28,15 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
         (all["other_names"], all["warnings"]) = (report.other_names.into(), report.warnings.into());
         return output.json(&all);
     }
-    let mut warnings = Vec::new();
-    if report.matches == 0 {
-        warnings.push("no event matches the query".to_owned());
-    } else if report.removed.is_empty() {
-        warnings.push(format!("found nothing to remove in {}", counted(report.matches, "matching event")));
-    } else {
+    // A node of an earlier release does not say this.
+    let mut warnings = misses(&erasure.fields, &report);
+    warnings.retain(|warning| !report.warnings.contains(warning));
+    if !report.removed.is_empty() {
         let mut table = Table::new(["removed", "events", "with several values"]).numeric([1, 2]);
         for field in &report.removed {
             table.row([field.name.clone(), grouped(field.events), grouped(field.events_with_several)]);
         }
         table.print(&output)?;
-        let under = if report.other_names.is_empty() { "" } else { " under this name" };
-        let is_unseen = |name: &&String| {
-            name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c))
-                && !report.removed.iter().any(|field| {
-                    field.name.starts_with(*name) || name.starts_with(&format!("{}.", field.name))
-                })
-        };
-        warnings.extend(
-            erasure
-                .fields
-                .iter()
-                .filter(is_unseen)
-                .map(|name| format!("no matching event has the field {name}{under}")),
-        );
     }
     if report.removed.iter().any(|field| field.events_with_several > 0) {
         warnings.push("where an event has several values, some may be other people's".to_owned());

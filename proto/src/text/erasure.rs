@@ -1,6 +1,7 @@
 //! Erasures in words.
 
-use crate::v1::{Erasure, ErasureState};
+use super::figures::counted;
+use crate::v1::{Erasure, ErasureReport, ErasureState};
 
 /// How far it is.
 pub fn state(erasure: &Erasure) -> &'static str {
@@ -20,4 +21,35 @@ pub fn fields(erasure: &Erasure) -> String {
     let others =
         (!erasure.all_except.is_empty()).then(|| format!("all except {}", erasure.all_except.join(", ")));
     Vec::from_iter(erasure.fields.iter().cloned().chain(others)).join(", ")
+}
+
+/// Sentences about the parts of an erasure that find nothing, which may be misspelt. `fields` are those of its request.
+pub fn misses(fields: &[String], report: &ErasureReport) -> Vec<String> {
+    if report.matches == 0 {
+        return vec!["no event matches the query".to_owned()];
+    }
+    if report.removed.is_empty() {
+        let events = counted(report.matches, "matching event");
+        let names =
+            if fields.is_empty() { String::new() } else { format!(": none has {}", fields.join(", ")) };
+        return vec![format!("found nothing to remove in {events}{names}")];
+    }
+    let is_unseen = |field: &&String| {
+        let name = field.split_once("^=").map_or(field.as_str(), |(name, _)| name);
+        let is_plain = name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
+        let is_below = |inner: &str, outer: &str| {
+            inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+        };
+        is_plain
+            && !report
+                .removed
+                .iter()
+                .any(|removed| is_below(&removed.name, name) || is_below(name, &removed.name))
+    };
+    let under = if report.other_names.is_empty() { "" } else { " under this name" };
+    fields
+        .iter()
+        .filter(is_unseen)
+        .map(|name| format!("no matching event has the field {name}{under}"))
+        .collect()
 }

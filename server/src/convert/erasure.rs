@@ -132,7 +132,7 @@ pub(crate) fn check_released(report: &Report) -> Result<(), ApiError> {
     Err(ApiError::invalid(
         "release",
         format!(
-            "{uses}. Conditions and groups do not see erased values, so those become free again; accept that with --release {names}"
+            "{uses}. Conditions and groups do not see erased values, so those become free again; name them in `release` to accept that (on the command line: --release {names})"
         ),
     ))
 }

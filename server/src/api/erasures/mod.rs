@@ -4,7 +4,7 @@ mod run;
 
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::{ApiError, text::erasure::misses, v1};
 use tidemark_raft::{Operation, Operations};
 use tidemark_state_machine::{
     Boundary, Fault,
@@ -136,7 +136,12 @@ impl Api {
                 convert::to_message(finished, Some(ErasureState::Finished))
             }
         };
-        Ok(convert::to_response(erasure, &report, warnings))
+        let mut response = convert::to_response(erasure, &report, warnings);
+        // A repeat or a replay is expected to find less.
+        if let Some(report) = response.report.as_mut().filter(|_| pass != Pass::Repeat) {
+            report.warnings.extend(misses(&request.fields, report));
+        }
+        Ok(response)
     }
 
     async fn stored_erasure(
