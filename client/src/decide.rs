@@ -76,7 +76,8 @@ pub enum DecideError<E> {
     },
     /// More events match than [`Decide::events_max`] allows; nothing was written.
     #[error(
-        "more than {events_max} events match: narrow the query, read only the latest matches, cache the model, or raise `events_max`"
+        "more than {events_max} events match: narrow the query, read only the latest matches, or cache the model; `decide` and \
+         `execute_with` also take `events_max`"
     )]
     TooManyEvents {
         /// The limit.

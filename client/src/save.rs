@@ -123,6 +123,9 @@ impl Client {
     }
 
     pub(crate) async fn save_stamped(&self, request: SaveRequest) -> Result<v1::WriteResult, SaveError> {
+        if let Some(refusal) = request.refusal {
+            return Err(SaveError::Failed(Error::Api(*refusal)));
+        }
         let former = request.former();
         match (self.send(request, None).await, former) {
             // With a hasher that has no random seed, an earlier client wrote the same unsorted bytes in every process.

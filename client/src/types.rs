@@ -1,11 +1,11 @@
 //! Builders for events and saves.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use serde::Serialize;
-use tidemark_proto::v1;
 use tidemark_proto::v1::event_to_save::Delivery;
+use tidemark_proto::{ApiError, v1};
 
 /// The position to observe when a query matched nothing.
 pub const NOTHING: v1::Position = v1::Position { commit_position: -1, prepare_position: -1 };
@@ -16,7 +16,11 @@ pub struct EventToSave {
     message: v1::EventToSave,
     /// The data as earlier clients wrote it, if that differs.
     former_data: Option<Bytes>,
+    check: Option<Check>,
 }
+
+/// Gets an event as its readers will, and says why it must not be saved.
+type Check = fn(&v1::Event) -> Result<(), String>;
 
 impl PartialEq for EventToSave {
     fn eq(&self, other: &Self) -> bool {
@@ -46,6 +50,29 @@ impl EventToSave {
     #[doc(hidden)]
     pub fn formerly(self, former_data: Option<Bytes>) -> Self {
         Self { former_data, ..self }
+    }
+
+    /// For encoders on top of this one: a check that waits for the save, because only then the metadata and the attributes are known.
+    #[doc(hidden)]
+    pub fn checked_by(self, check: Check) -> Self {
+        Self { check: Some(check), ..self }
+    }
+
+    /// Passes the event to its check as a reader would get it: appended now, and after all others.
+    fn check(&self) -> Result<(), String> {
+        let Some(check) = self.check else { return Ok(()) };
+        let now = Some(SystemTime::now().into());
+        check(&v1::Event {
+            event_type: self.message.event_type.clone(),
+            data: self.message.data.clone(),
+            position: Some(v1::Position { commit_position: i64::MAX, prepare_position: i64::MAX }),
+            event_id: self.message.event_id.clone(),
+            metadata: self.message.metadata.clone(),
+            attributes: self.message.attributes.clone(),
+            date_created: now,
+            date_appended: now,
+            ..v1::Event::default()
+        })
     }
 
     /// A label of at most 128 bytes; the node generates one by default.
@@ -127,7 +154,7 @@ impl EventToSave {
 
 impl From<v1::EventToSave> for EventToSave {
     fn from(message: v1::EventToSave) -> Self {
-        Self { message, former_data: None }
+        Self { message, former_data: None, check: None }
     }
 }
 
@@ -144,6 +171,8 @@ pub struct SaveRequest {
     pub(crate) timeout: Option<Duration>,
     /// By the index of the event.
     former_data: Vec<(usize, Bytes)>,
+    /// Why an event must not be saved.
+    pub(crate) refusal: Option<Box<ApiError>>,
 }
 
 impl PartialEq for SaveRequest {
@@ -160,6 +189,10 @@ impl SaveRequest {
 
     /// Adds an event.
     pub fn event(mut self, event: EventToSave) -> Self {
+        if let Err(why) = event.check() {
+            let field = format!("events[{}].data", self.message.events.len());
+            self.refusal.get_or_insert_with(|| Box::new(ApiError::invalid(field, why)));
+        }
         self.former_data.extend(event.former_data.map(|data| (self.message.events.len(), data)));
         self.message.events.push(event.message);
         self
@@ -220,7 +253,7 @@ impl SaveRequest {
 
 impl From<v1::SaveEventsRequest> for SaveRequest {
     fn from(message: v1::SaveEventsRequest) -> Self {
-        Self { message, timeout: None, former_data: Vec::new() }
+        Self { message, timeout: None, former_data: Vec::new(), refusal: None }
     }
 }
 

@@ -147,6 +147,11 @@ func (e NewEvent) Proto() (message *v1.EventToSave, err error) {
 			return nil, invalidf("the attribute %s of a %s %v", key, message.EventType, err)
 		}
 	}
+	if typed, ok := e.Data.(DomainEvent); ok {
+		if err := checkUpcast(typed, message); err != nil {
+			return nil, invalidf("cannot save this %T: %v", typed, err)
+		}
+	}
 	if message.FireIf, err = observationMessages(e.FireIf); err != nil {
 		return nil, err
 	}

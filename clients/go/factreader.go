@@ -280,7 +280,7 @@ func (r *factReader) add(h *factHistory, events []*Event, view *v1.ReadState) (b
 		held += len(other.events)
 	}
 	if h.fold == nil && len(within) > 0 && held > r.maxEvents {
-		const advice = "narrow the query, use Latest or FoldCached, or raise MaxEvents"
+		const advice = "narrow the query, or use Latest or FoldCached; Decide, Execute and State also take MaxEvents"
 		return false, fmt.Errorf("%w: the limit is %d; %s", ErrTooManyEvents, r.maxEvents, advice)
 	}
 	return len(within) == len(events), h.add(within)

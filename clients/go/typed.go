@@ -4,7 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "tidemark/v1"
 )
 
 // DomainEvent is a struct that is stored as the JSON data of one event type:
@@ -41,7 +46,7 @@ type Upcaster interface {
 	DomainEvent
 	// Upcast changes the data of any stored version into the current form. Numbers in it are of the type
 	// [encoding/json.Number]. Queries match the data before this, so never change a field that they compare here. To
-	// rename one, give it the tag formerly.
+	// rename one, give it the tag formerly. It gets new events too, and a save is refused if it would change them.
 	Upcast(data map[string]any, stored *Event) error
 }
 
@@ -76,6 +81,43 @@ func encodeTyped(event DomainEvent) ([]byte, error) {
 		return nil, errors.New("it would be read back with other values: check its JSON methods")
 	}
 	return data, nil
+}
+
+// checkUpcast refuses a new event that its upcast takes for an old one, and so would change for every reader.
+func checkUpcast(event DomainEvent, message *v1.EventToSave) error {
+	t := reflect.TypeOf(event)
+	if _, upcasts := prototypeOf(t).(Upcaster); !upcasts {
+		return nil
+	}
+	const problem = "it could not be read back, and its Upcast must leave current events as they are"
+	object, err := unmarshalObject(message.Data)
+	if err != nil {
+		return err
+	}
+	read, err := decodeTyped(t, object, asIfStored(message))
+	if err != nil {
+		return fmt.Errorf("%s: %w", problem, err)
+	}
+	where, differs := difference(event, read)
+	if again, err := marshalTyped(read); differs || err != nil || !bytes.Equal(again, message.Data) {
+		return fmt.Errorf("%s: it would have other values%s", problem, where)
+	}
+	return nil
+}
+
+// asIfStored returns the event as a reader would get it: appended now, and after all others.
+func asIfStored(message *v1.EventToSave) *Event {
+	now := timestamppb.Now()
+	return EventFromProto(&v1.Event{
+		EventType:    message.EventType,
+		Data:         message.Data,
+		Position:     &v1.Position{CommitPosition: math.MaxInt64, PreparePosition: math.MaxInt64},
+		EventId:      message.EventId,
+		Metadata:     message.Metadata,
+		Attributes:   message.Attributes,
+		DateCreated:  now,
+		DateAppended: now,
+	})
 }
 
 // marshalTyped sorts the keys of all objects.

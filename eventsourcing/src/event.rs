@@ -15,7 +15,7 @@ pub trait DomainEvent: Serialize + DeserializeOwned + Send + 'static {
     const RENAMED: &'static [(&'static str, &'static str)] = &[];
 
     /// Converts an old version of an event. Returns `None` if the stored data needs no conversion. Selections compare the data
-    /// before this conversion.
+    /// before this conversion. It gets new events too, and a save is refused if it would change them.
     ///
     /// # Errors
     /// Any error becomes the cause of a [`DecodeError`].
@@ -39,7 +39,7 @@ pub trait DomainEvent: Serialize + DeserializeOwned + Send + 'static {
     /// # Errors
     /// JSON cannot hold the event, or it would not be read back as the same value.
     fn encode(&self) -> Result<EventToSave, serde_json::Error> {
-        stored::encode(self)
+        Ok(stored::encode(self)?.checked_by(stored::check_upcast::<Self>))
     }
 
     /// The value of a stored event.

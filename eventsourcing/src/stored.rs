@@ -1,12 +1,13 @@
 //! Writes the data of an event, checks that it reads back as the same value, and reads data that has several names of one field.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt::Display};
 
 use serde::{Serialize, de::DeserializeOwned, ser::Error as _};
 use serde_json::{Error, value::RawValue};
-use tidemark_client::{EventToSave, json};
+use tidemark_client::{EventToSave, json, v1};
 
 use crate::{
+    DomainEvent,
     json::Json,
     names::{Expected, expected},
     variants,
@@ -35,6 +36,24 @@ pub(crate) fn encode<E: Serialize + DeserializeOwned>(event: &E) -> Result<Event
     let former =
         written.unsorted.as_deref().map(untagged).transpose()?.map(|(_, data)| data.to_owned().into());
     Ok(EventToSave::new(name, data.to_owned()).formerly(former))
+}
+
+/// Refuses a new event that the upcast takes for an old one, and so would change for every reader.
+pub(crate) fn check_upcast<E: DomainEvent>(stored: &v1::Event) -> Result<(), String> {
+    let name = &stored.event_type;
+    let problem = |why: &dyn Display| {
+        format!(
+            "this {name} could not be read back, and its upcast must leave current events as they are: {why}"
+        )
+    };
+    let Some(converted) = E::upcast(stored).map_err(|error| problem(&error))? else { return Ok(()) };
+    let (other_name, read) = written(&converted).map_err(|error| problem(&error))?;
+    let saved = Json::parse(&stored.data).filter(|_| *name == other_name);
+    match saved.map(|saved| difference::<E>(name, &[], &saved, &read)) {
+        None => Err(problem(&format_args!("it would become a {other_name}"))),
+        Some(Some(keys)) => Err(problem(&format_args!("{} would change", keys.join(".")))),
+        Some(None) => Ok(()),
+    }
 }
 
 /// The name of the variant, and its data.

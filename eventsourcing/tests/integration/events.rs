@@ -123,6 +123,32 @@ async fn a_repeat_gets_the_first_result_also_if_an_earlier_client_has_not_sorted
 }
 
 #[tokio::test]
+async fn an_event_that_its_upcast_would_change_is_not_saved() {
+    #[derive(Serialize, Deserialize)]
+    enum Event {
+        PriceSet { currency: String },
+    }
+    impl DomainEvent for Event {
+        fn upcast(stored: &v1::Event) -> Result<Option<Self>, BoxError> {
+            let is_early =
+                stored.position.unwrap().commit_position < 1 || stored.date_appended.unwrap().seconds < 1;
+            let is_old = is_early || stored.metadata.is_empty() || stored.attributes.is_empty();
+            Ok(is_old.then(|| Self::PriceSet { currency: "EUR".into() }))
+        }
+    }
+
+    let test = Fixture::start().await;
+    let price = |currency: &str| Event::PriceSet { currency: currency.into() }.encode().unwrap();
+    let save = |last| test.client.save(SaveRequest::new(test.boundary).events([price("EUR"), last]));
+    let refusal = save(price("USD")).await.unwrap_err().to_string();
+    assert!(refusal.contains("events[1].data") && refusal.contains("currency would change"), "{refusal}");
+    save(price("USD").metadata(r#"{"version":2}"#).integer_attribute("version", 2)).await.unwrap();
+    let all =
+        Event::select(["PriceSet"]).fold(String::new(), |all, Event::PriceSet { currency }| all + &currency);
+    assert_eq!(all.state(&test.client, test.boundary).await.unwrap(), "EURUSD");
+}
+
+#[tokio::test]
 async fn old_versions_are_found_and_upcast() {
     #[derive(Serialize, Deserialize)]
     enum Event {

@@ -8,6 +8,7 @@ mod domain;
 mod events;
 mod projections;
 mod queries;
+mod readme;
 mod requests;
 mod schemas;
 mod selections;

@@ -31,7 +31,7 @@ public final class EventTypes<E> {
   /** Brings the data of an old event into its current form. */
   @FunctionalInterface
   public interface Upcast {
-    /** Changes {@code data}. It is called for new events too, and must leave those as they are. */
+    /** Changes {@code data}. It gets new events too, and a save is refused if it changes them. */
     void apply(ObjectNode data, Event stored);
   }
 
@@ -124,7 +124,11 @@ public final class EventTypes<E> {
    */
   public NewEvent encode(E event) {
     String type = storedTypes(event.getClass()).get(0);
-    return NewEvent.json(type, json.write(type, event));
+    NewEvent encoded = NewEvent.json(type, json.write(type, event));
+    Upcast upcast = upcasts.get(event.getClass());
+    return upcast == null
+        ? encoded
+        : encoded.checkedBy(stored -> json.checkUpcast(stored, event.getClass(), upcast));
   }
 
   /**

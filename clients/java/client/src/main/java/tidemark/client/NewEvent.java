@@ -3,8 +3,10 @@ package tidemark.client;
 import static java.util.Objects.requireNonNull;
 
 import com.google.protobuf.ByteString;
+import com.google.protobuf.Timestamp;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
 import tidemark.v1.Attribute;
 import tidemark.v1.EventToSave;
@@ -16,7 +18,11 @@ public final class NewEvent {
   /** See {@link Json.Text#former}. It is the same object unless it differs. */
   final EventToSave former;
 
-  private NewEvent(EventToSave message, EventToSave former) {
+  /** Gets the event as readers will, and throws if it must not be saved. It may be null. */
+  private final Consumer<Event> check;
+
+  private NewEvent(EventToSave message, EventToSave former, Consumer<Event> check) {
+    this.check = check;
     this.message = message;
     this.former = message.equals(former) ? message : former;
   }
@@ -28,7 +34,8 @@ public final class NewEvent {
   public static NewEvent json(String type, Object data) {
     Json.Text text = jsonOf(data);
     EventToSave.Builder event = EventToSave.newBuilder().setEventType(type);
-    return new NewEvent(event.setData(text.bytes()).build(), event.setData(text.former()).build());
+    return new NewEvent(
+        event.setData(text.bytes()).build(), event.setData(text.former()).build(), null);
   }
 
   /** An event whose data is not JSON. Queries find it by its type and attributes only. */
@@ -46,7 +53,8 @@ public final class NewEvent {
     Json.Text text = jsonOf(metadata);
     return new NewEvent(
         message.toBuilder().setMetadata(text.bytes()).build(),
-        former.toBuilder().setMetadata(text.former()).build());
+        former.toBuilder().setMetadata(text.former()).build(),
+        check);
   }
 
   /** With a further value to find the event by. A key may have several. */
@@ -78,7 +86,8 @@ public final class NewEvent {
   public NewEvent withFireIf(Observation fact) {
     return new NewEvent(
         message.toBuilder().addFireIf(fact.message).build(),
-        former.toBuilder().addFireIf(fact.former).build());
+        former.toBuilder().addFireIf(fact.former).build(),
+        check);
   }
 
   /** The event as it is sent. */
@@ -104,7 +113,33 @@ public final class NewEvent {
 
   private NewEvent with(UnaryOperator<EventToSave.Builder> change) {
     return new NewEvent(
-        change.apply(message.toBuilder()).build(), change.apply(former.toBuilder()).build());
+        change.apply(message.toBuilder()).build(), change.apply(former.toBuilder()).build(), check);
+  }
+
+  /** The check waits for the save, because only then the metadata and the attributes are known. */
+  NewEvent checkedBy(Consumer<Event> check) {
+    return new NewEvent(message, former, check);
+  }
+
+  /** Passes the event to its check as a reader would get it: appended now, and after all others. */
+  void check() {
+    if (check == null) {
+      return;
+    }
+    Instant now = Instant.now();
+    var stamp = Timestamp.newBuilder().setSeconds(now.getEpochSecond()).setNanos(now.getNano());
+    check.accept(
+        Event.of(
+            tidemark.v1.Event.newBuilder()
+                .setEventType(message.getEventType())
+                .setData(message.getData())
+                .setPosition(new Position(Long.MAX_VALUE, Long.MAX_VALUE).toMessage())
+                .setEventId(message.getEventId())
+                .setMetadata(message.getMetadata())
+                .addAllAttributes(message.getAttributesList())
+                .setDateCreated(stamp)
+                .setDateAppended(stamp)
+                .build()));
   }
 
   private static Json.Text jsonOf(Object value) {

@@ -30,6 +30,7 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
 
   static Save of(String boundary, List<NewEvent> events, SaveOptions options, Bond bond) {
     SaveEventsRequest.Builder builder = options.request.setBoundary(boundary);
+    events.forEach(NewEvent::check);
     events.forEach(event -> builder.addEvents(event.toMessage()));
     if (builder.getIdempotencyKey().isEmpty()) {
       return new Save(builder.setIdempotencyKey(newKey()).build(), null, bond);

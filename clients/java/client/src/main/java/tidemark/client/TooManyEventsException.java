@@ -8,8 +8,8 @@ public final class TooManyEventsException extends TidemarkException {
     super(
         "more than "
             + eventsMax
-            + " events match: narrow the query, use Facts.latest(), cache the model, or raise"
-            + " eventsMax",
+            + " events match: narrow the query, use Facts.latest(), or cache the model; decide and"
+            + " execute also take eventsMax",
         null);
   }
 }

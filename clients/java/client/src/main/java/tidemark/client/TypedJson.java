@@ -53,6 +53,23 @@ final class TypedJson {
     return text;
   }
 
+  /** Throws {@link IllegalArgumentException} if the upcast takes this new event for an old one. */
+  void checkUpcast(Event event, Class<?> type, EventTypes.Upcast upcast) {
+    String problem =
+        "this %s could not be read back, and its upcast must leave current events as they are: "
+            .formatted(event.type());
+    Optional<String> changed;
+    try {
+      changed = sameness.difference(read(event, type, null), read(event, type, upcast));
+    } catch (DecodeException e) {
+      throw new IllegalArgumentException(problem + e.getCause(), e);
+    }
+    if (changed.isPresent()) {
+      throw new IllegalArgumentException(
+          problem + (changed.get().isEmpty() ? "it" : changed.get()) + " would change");
+    }
+  }
+
   /** The same for equal values in every process. */
   String stableText(Object value) {
     return value == null ? "null" : writer.write(value).bytes().toStringUtf8();
