@@ -45,6 +45,7 @@ import { RequestContext, withRequestContext } from "./request-context.js";
 import { type SaveOptions, Saver } from "./save.js";
 import { checkModels, type DeclareOptions, declareEvents } from "./schemas.js";
 import { checkNames, checkSurplus } from "./slips.js";
+import { storedName } from "./stored-names.js";
 import { commitPosition, type SubscribeOptions, Subscription } from "./subscription.js";
 import type { Events, Schemas } from "./typed.js";
 import * as v1 from "./v1/index.js";
@@ -254,7 +255,7 @@ export class Client implements AsyncDisposable {
     fields: readonly string[],
     options: CallOptions & { where?: QueryLike } = {},
   ): Promise<v1.Index> {
-    const keys = fields.map((field) => ({ jsonKey: storeNameOf(field) }));
+    const keys = fields.map((field) => ({ jsonKey: storeNameOf(storedName(options.where, field, "an index")) }));
     const definition = { name, fields: keys, where: optionalQueryMessage(options.where) };
     return (await this.call(v1.Indexes.method.createIndex, { boundary, definition }, options)).index as v1.Index;
   }

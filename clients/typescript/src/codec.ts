@@ -1,13 +1,15 @@
 // Reads the stored events of one type, in all their versions.
 
+import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Event } from "./events.js";
 import { parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";
 import { listed, storedSchema } from "./json-schema.js";
+import { type Result, validateWithNulls } from "./nulls.js";
 import { pathOf } from "./probe.js";
 import { jsonSchemaAt, objectsOf } from "./schema-parts.js";
-import { hasValue, isObject, storedKind, valuesAt } from "./stored.js";
+import { hasValue, isObject, storedForm, storedKind, valuesAt } from "./stored.js";
 import { keysOf, type StoredField, storedFields } from "./stored-field.js";
 import type { Versions } from "./typed.js";
 
@@ -66,13 +68,70 @@ export class Codec {
 
   /** `compared` are the paths whose JSON type is checked. */
   read(event: Event, compared: readonly string[] = []): object | Promise<object> {
-    const stored = parseExact(event.text()) as Record<string, unknown>;
+    const text = event.text();
+    const stored = parseExact(text) as Record<string, unknown>;
     for (const path of compared) this.#checkKind(event, stored, path);
-    const data = this.#upcast ? this.#upcast(stored, event) : stored;
+    const data = this.#renamed(this.#upcast ? this.#upcast(stored, event) : stored);
+    return text.includes("null") ? valueIn(validateWithNulls(this.schema, data)) : validate(this.schema, data);
+  }
+
+  /** Throws if the upcast takes this new event for an old one, and so would change it for every reader. */
+  readonly checkUpcast = (event: Event): void => {
+    const refusal = `this ${this.type} could not be read back, and its upcast must leave current events as they are`;
+    const stored = () => parseExact(event.text()) as Record<string, unknown>;
+    let changed: string[];
+    try {
+      changed = this.#changes(this.#renamed(stored()), this.#renamed(this.#upcast?.(stored(), event)));
+    } catch (cause) {
+      throw new TypeError(`${refusal}: ${cause}`, { cause });
+    }
+    if (changed.length > 0) throw new TypeError(`${refusal}: ${changed.join(", ")} would change`);
+  };
+
+  get hasUpcast(): boolean {
+    return this.#upcast !== undefined;
+  }
+
+  /** The fields in which two inputs of the schema differ once it has read them. */
+  #changes(before: unknown, after: unknown): string[] {
+    if (isDeepStrictEqual(before, after)) return [];
+    const results = [before, after].map((data) => validate(this.schema, data));
+    const pending = results.filter((result) => result instanceof Promise);
+    for (const result of pending) result.catch(() => {});
+    // A save does not wait for an asynchronous schema, so there the inputs themselves are compared.
+    const [one, other] = (pending.length > 0 ? [before, after] : results).map((data) => Object(storedForm(data)));
+    return Object.keys({ ...one, ...other }).filter((key) => !isDeepStrictEqual(one[key], other[key]));
+  }
+
+  /** Moves the values from the stored and the former names to those in the code. */
+  #renamed(data: unknown): unknown {
     for (const { parent, key, names } of this.#renames) {
       for (const object of valuesAt(data, parent).filter(isObject)) rename(object, key, names);
     }
-    return validate(this.schema, data);
+    return data;
+  }
+
+  /** The stored spelling of a dotted path of the code, if the schema has its first key. */
+  storedPath(path: string): string | undefined {
+    const keys = path.split(".");
+    const isKnown = this.#hasField(keys[0] as string);
+    return isKnown ? keys.map((key, at) => this.namesOf(keys.slice(0, at + 1).join("."), key)[0]).join(".") : undefined;
+  }
+
+  /** The reverse of `storedPath`. */
+  pathInCode(stored: string): string | undefined {
+    const keys: string[] = [];
+    for (const name of stored.split(".")) {
+      const moved = this.#renames.find(({ parent, names }) => names[0] === name && isDeepStrictEqual(parent, keys));
+      keys.push(moved?.key ?? name);
+    }
+    return this.storedPath(keys.join(".")) === stored ? keys.join(".") : undefined;
+  }
+
+  /** Only some validators list their fields. With the others, those count that have another stored name. */
+  #hasField(key: string): boolean {
+    const isListed = objectsOf(this.schema)?.some(({ fields }) => Object.hasOwn(fields, key));
+    return isListed || this.#renames.some((one) => (one.parent[0] ?? one.key) === key);
   }
 
   /** Nothing if the validator has no Standard JSON Schema. */
@@ -137,7 +196,11 @@ export function validate(
   data: unknown,
   refusal = "",
 ): object | Promise<object> {
-  return andThen(schema["~standard"].validate(data), (result) => {
+  return valueIn(schema["~standard"].validate(data), refusal);
+}
+
+function valueIn(validated: Result | Promise<Result>, refusal = ""): object | Promise<object> {
+  return andThen(validated, (result) => {
     if (result.issues) throw new TypeError(refusal + result.issues.map(describe).join(", "));
     return result.value;
   });

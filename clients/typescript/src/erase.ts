@@ -4,11 +4,15 @@ import { call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import type { CallOptions } from "./options.js";
 import { type QueryLike, queryMessage } from "./query.js";
+import { erasedNames } from "./stored-names.js";
 import * as v1 from "./v1/index.js";
 
 const TIMEOUT_MS = 3_600_000;
 
-/** Names are those of query texts, `NAME^=PREFIX`, `@id`, `@metadata` or `@data`. The default timeout is an hour. */
+/**
+ * Names are those of query texts, `NAME^=PREFIX`, `@id`, `@metadata` or `@data`. With a selection as the query, a field
+ * may have its name in the code. The default timeout is an hour.
+ */
 export interface EraseOptions extends CallOptions {
   /** What is removed. */
   fields?: string | readonly string[];
@@ -47,9 +51,10 @@ export async function erase(
   if (unknown) throw new TypeError(`erase() has no option ${unknown}`);
   if ("confirm" in options && typeof confirm !== "string")
     throw new TypeError("confirm takes the erasure.id of a dry run: call erase() without it first");
-  const names = { fields: [fields].flat(), allExcept: [allExcept].flat(), release: [release].flat() };
   const request = {
-    ...names,
+    fields: erasedNames(query, fields),
+    allExcept: erasedNames(query, allExcept),
+    release: erasedNames(query, release),
     boundary,
     query: queryMessage(query),
     reference,

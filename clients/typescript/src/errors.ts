@@ -138,7 +138,8 @@ export class TooManyEventsError extends TidemarkError {
     /** The limit. */
     readonly eventsMax: number,
   ) {
-    super(`more than ${eventsMax} events match: narrow the query, use latest(), cache the model, or raise eventsMax`);
+    const advice = "narrow the query, use latest(), or cache the model; decide, execute and state also take eventsMax";
+    super(`more than ${eventsMax} events match: ${advice}`);
   }
 }
 

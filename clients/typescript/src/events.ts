@@ -1,9 +1,9 @@
 // What a save takes and gives, and the events that come back.
 
 import { create } from "@bufbuild/protobuf";
-import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { timestampDate, timestampNow } from "@bufbuild/protobuf/wkt";
 import { jsonOf, kindOf } from "./json.js";
-import { type Position, positionMessage, positionOf, START } from "./position.js";
+import { Position, positionMessage, positionOf, START } from "./position.js";
 import { type QueryLike, queryMessage } from "./query.js";
 import { checkNames } from "./slips.js";
 import * as v1 from "./v1/index.js";
@@ -57,6 +57,11 @@ export interface NewEvent {
   /** With `delayMs` or `deliverAt`: the event happens only if these facts hold then. */
   fireIf?: readonly Observation[];
 }
+
+/** The key of a function that a save calls with the event as readers will get it. A spread of the event keeps it. */
+export const CHECK = Symbol("check");
+
+const LAST_POSITION = new Position(2n ** 63n - 1n, 2n ** 63n - 1n);
 
 /** The result of a save. */
 export interface Written {
@@ -174,7 +179,14 @@ export function eventMessage(event: NewEvent): v1.EventToSave {
     }
     message.delivery = { case: "deliverAtMs", value: BigInt(deliverAt.getTime()) };
   }
+  (event as { [CHECK]?: (stored: Event) => void })[CHECK]?.(asIfStored(message));
   return message;
+}
+
+/** The event as a reader would get it: appended now, and after all others. */
+function asIfStored({ eventType, data, eventId, metadata, attributes }: v1.EventToSave): Event {
+  const stamps = { position: positionMessage(LAST_POSITION), dateCreated: timestampNow() };
+  return eventOf(create(v1.EventSchema, { eventType, data, eventId, metadata, attributes, ...stamps }));
 }
 
 export function writtenOf({ logPosition, writeId, alreadyApplied, handles }: v1.WriteResult): Written {

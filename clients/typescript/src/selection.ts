@@ -117,6 +117,11 @@ export class Selection<E extends { data: object }> extends Query {
     return new Model(this, [facts], [...this.#codecs.values()], fold);
   }
 
+  /** @internal */
+  codecs(): Codec[] {
+    return [...this.#codecs.values()];
+  }
+
   /** The value of a stored event. Throws `DecodeError`. */
   async decode(event: Event): Promise<Decoded<E>> {
     return (await this.decodeAll([event]))[0] as Decoded<E>;

@@ -55,7 +55,7 @@ export class Translator {
   }
 
   private notEqual(path: string, value: unknown): Alternatives {
-    if (value === null) return this.translate(path, "exists", "");
+    if (value === null) return this.notNull(path);
     const equal = this.translate(path, "eq", value);
     const isList = this.fieldsOf(path).some(({ isArray, steps }) => isArray || steps.at(-1)?.isInArray);
     const [[tag, ...moreTags] = [], ...more] = equal;
@@ -68,6 +68,16 @@ export class Translator {
       return [[{ ...tag, operator: "ne" }]];
     }
     return isList ? both(this.translate(path, "exists", ""), negation(equal)) : negation(equal);
+  }
+
+  /** An empty array or object is a value, although `exists` does not find it. */
+  private notNull(path: string): Alternatives {
+    const fields = this.fieldsOf(path);
+    if (!fields.some((field) => field.mayBeEmpty.at(-1) && !field.steps.at(-1)?.isInArray)) {
+      return this.translate(path, "exists", "");
+    }
+    if (fields.every(isNeverNull)) return ALWAYS;
+    throw new Untranslatable("to a node, null and an empty object or array are alike");
   }
 
   /** Each field of the object's schema must be equal, also one that the value leaves out. */
@@ -161,6 +171,13 @@ class Comparison {
     if (this.operator === "exists" || (vacant === "fresh" && this.operator === "eq")) return this.operator === "exists";
     throw new Untranslatable("its default is not constant, so old events may not match");
   }
+}
+
+/** Whether every event that can be decoded has the field, perhaps by its default. */
+function isNeverNull({ vacant, later }: StoredField): boolean {
+  const isValue = (one: Vacant) => one !== "unknown" && !(Array.isArray(one) && one.some((value) => value == null));
+  const hasParents = vacant.slice(0, -1).every((readings) => readings.length === 0);
+  return later.length === 0 && hasParents && (vacant.at(-1) ?? []).every(isValue);
 }
 
 async function doubt(later: Promise<Vacant | undefined>, isAsAssumed: (vacant: Vacant) => boolean): Promise<void> {

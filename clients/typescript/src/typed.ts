@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { andThen, Codec, validate } from "./codec.js";
-import type { Event, NewEvent } from "./events.js";
+import { CHECK, type Event, type NewEvent } from "./events.js";
 import { parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";
 import { tag } from "./query.js";
@@ -44,7 +44,10 @@ export interface Versions<Field extends string = string> {
    * the first of the current name and these that has a value, and `where` does the same.
    */
   formerFields?: { [Name in Field]?: readonly string[] };
-  /** Returns the data as it is stored today. Selections do not see what it does, so rename a field with `formerFields`. */
+  /**
+   * Returns the data as it is stored today. It gets new events too, and a save is refused if it would change them.
+   * Selections do not see what it does, so rename a field with `formerFields`.
+   */
   upcast?: (data: Record<string, unknown>, stored: Event) => object;
 }
 
@@ -109,7 +112,8 @@ export class Events<S extends Schemas> {
 
   #stored(type: string, json: string, options?: EventOptions): EncodedEvent {
     const codec = this.#writers.get(type) as Codec;
-    return { ...options, type: codec.storedType, data: codec.write(json) };
+    const event = { ...options, type: codec.storedType, data: codec.write(json) };
+    return codec.hasUpcast ? Object.assign(event, { [CHECK]: codec.checkUpcast }) : event;
   }
 
   #encode(type: string, data: object): string | Promise<string> {

@@ -6,6 +6,7 @@ import { type Event, milliseconds } from "./events.js";
 import { type Position, positionMessage } from "./position.js";
 import { optionalQueryMessage, type QueryLike } from "./query.js";
 import { checkNames } from "./slips.js";
+import { storedName } from "./stored-names.js";
 import * as v1 from "./v1/index.js";
 
 /**
@@ -27,7 +28,10 @@ export interface Group {
   longestBackoffMs?: number;
   /** The events that all workers together have, or that wait for a retry. Default 1,000. */
   maxInFlight?: number;
-  /** Events with the same value of this field are delivered one at a time, and in order. */
+  /**
+   * Events with the same value of this field are delivered one at a time, and in order. With a selection as the `query`,
+   * the field may have its name in the code.
+   */
   orderedBy?: string;
 }
 
@@ -145,7 +149,7 @@ export function openMessage(boundary: string, group: string, options: WorkerOpti
       shortestBackoffMs: milliseconds("shortestBackoffMs", wanted.shortestBackoffMs ?? 0),
       longestBackoffMs: milliseconds("longestBackoffMs", wanted.longestBackoffMs ?? 0),
       maxInFlight: wanted.maxInFlight,
-      orderedBy: wanted.orderedBy,
+      orderedBy: wanted.orderedBy && storedName(wanted.query, wanted.orderedBy, "orderedBy"),
     },
   });
 }
