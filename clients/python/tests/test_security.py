@@ -7,6 +7,7 @@ from dataclasses import make_dataclass
 from datetime import datetime
 from pathlib import Path
 
+import pydantic
 import pytest
 from waiting import wait_until
 
@@ -138,3 +139,17 @@ def test_an_upgraded_client_starts_without_manage_unless_its_types_have_changed(
         with pytest.raises(tm.ApiError, match="MANAGE"):
             client.declare("shop", make_dataclass("Booked", fields[:1]))
     assert caplog.text.count("declare them once with MANAGE") == 1
+
+
+def test_an_upgraded_client_needs_no_manage_where_populate_by_name_was_a_rename(secrets, caplog):
+    class Shipped(pydantic.BaseModel, populate_by_name=True):
+        order_id: str = pydantic.Field(alias="orderId")
+
+    field = {"type": "string", "x-formerly": ["order_id"]}
+    earlier = {"type": "object", "properties": {"orderId": field}, "required": ["orderId"]}
+    schemas = [v1.EventTypeSchema(event_type="Shipped", schema=json.dumps(earlier))]
+    with connect(secrets, Credentials.token_file(secrets / "admin.token")) as admin:
+        admin.call("EventTypes.DeclareSchemas", v1.DeclareSchemasRequest(boundary="shop", schemas=schemas))
+    with connect(secrets, Credentials.token_file(secrets / "anna.token")) as client:
+        assert not client.declare("shop", Shipped)[0].is_new
+    assert "still have names of the code as former names" in caplog.text

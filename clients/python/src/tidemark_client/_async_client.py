@@ -39,6 +39,7 @@ from tidemark_client._request_context import RequestContext, request_context
 from tidemark_client._save import Saver, save_messages
 from tidemark_client._schemas import check, declare
 from tidemark_client._selection import Selection
+from tidemark_client._stored_names import stored_name
 from tidemark_client._subscription import AsyncSubscription, commit_position
 from tidemark_client._typed import Events
 from tidemark_client._work import CONCURRENCY, GRACE, Group, Work, open_message
@@ -264,8 +265,11 @@ class AsyncClient(AsyncCalls):
         return findings
 
     async def create_index(self, boundary: str, name: str, *fields: str, where: QueryLike | None = None) -> v1.Index:
-        """Creates an index of the events that match `where`, or of all. Nodes build it in the background."""
-        keys = [tag(field)._name for field in fields]
+        """Creates an index of the events that match `where`, or of all. Nodes build it in the background.
+
+        With a selection as `where`, the fields may have their names in the code.
+        """
+        keys = [tag(stored_name(where, field, "an index"))._name for field in fields]
         return await create_index(self, boundary, name, keys, optional_query_message(where))
 
     async def indexes(self, boundary: str) -> list[v1.Index]:

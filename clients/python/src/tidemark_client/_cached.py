@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field
+from decimal import Decimal
 from typing import Any
 
 import msgspec
@@ -18,7 +19,7 @@ from tidemark_client._history import History, Mark
 from tidemark_client._json import is_pydantic
 from tidemark_client._position import Position
 from tidemark_client._query import Query, query_message
-from tidemark_client._state_text import encode_state, is_same, models_in
+from tidemark_client._state_text import encode_sorted, encode_state, is_same, models_in
 from tidemark_client._states import States
 from tidemark_client._store import AsyncStore, Store
 from tidemark_client._tasks import logger
@@ -41,7 +42,7 @@ class Cached:
     store: Store[Any] | AsyncStore[Any] | None = None
     """Also keeps snapshots among the checkpoints of this store. A failure of the store is only logged."""
     state_type: Any = None
-    """Such as `dict[str, Decimal]`. By default the class of the initial state."""
+    """Such as `dict[str, Decimal]`. By default the class of the initial state, or any number if that is one."""
     key: str = ""
     """Stands for the arguments that the fold uses and the selection lacks, such as a currency."""
 
@@ -58,9 +59,14 @@ class CachedFacts(Query):
     initial: Any = field(compare=False)
     evolve: Callable[[Any, Event], Any] = field(compare=False)
 
+    def _state_type(self) -> Any:
+        """A sum that begins with 0 may become any kind of number."""
+        is_number = type(self.initial) in (int, float, Decimal)
+        return self.cached.state_type or (int | float | Decimal if is_number else type(self.initial))
+
     def decode(self, text: str) -> Any:
         text, _, were_set = text.partition("\t")
-        state = msgspec.json.decode(text, type=self.cached.state_type or type(self.initial), dec_hook=validate_model)
+        state = msgspec.json.decode(text, type=self._state_type(), dec_hook=validate_model)
         for model, names in zip(models_in(state), msgspec.json.decode(were_set), strict=True) if were_set else ():
             object.__setattr__(model, "__pydantic_fields_set__", set(names))
         return state
@@ -82,7 +88,7 @@ class Folding(History):
     def __init__(self, facts: CachedFacts, boundary: str, states: States) -> None:
         super().__init__()
         self._facts, self._states, self.cached = facts, states, facts.cached
-        start = encode_state(["python", boundary, facts.initial], "deterministic")
+        start = encode_sorted(["python", boundary, facts.initial])
         start += query_message(facts).SerializeToString() + (self.cached.key and f"\0{self.cached.key}").encode()
         self.former_name = f"model:{self.cached.name}:{hashlib.sha256(start).hexdigest()[:32]}"
         self.name = f"{self.former_name}:v{self.cached.version}"

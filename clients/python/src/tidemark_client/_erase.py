@@ -5,12 +5,16 @@ from typing import TypedDict
 
 from tidemark_client import v1
 from tidemark_client._query import QueryLike, query_message
+from tidemark_client._stored_names import erased_names
 
 ERASE_TIMEOUT = 3600.0
 
 
 class EraseOptions(TypedDict, total=False):
-    """Names are those of query texts, `NAME^=PREFIX`, `@id`, `@metadata` or `@data`."""
+    """Names are those of query texts, `NAME^=PREFIX`, `@id`, `@metadata` or `@data`.
+
+    With a selection as the query, a field may have its name in the code.
+    """
 
     fields: str | Iterable[str]
     """What is removed."""
@@ -32,14 +36,14 @@ def erase_message(boundary: str, query: QueryLike, options: EraseOptions) -> v1.
     return v1.EraseRequest(
         boundary=boundary,
         query=query_message(query),
-        fields=_names(options.get("fields", ())),
-        all_except=_names(options.get("all_except", ())),
-        release=_names(options.get("release", ())),
+        fields=_names(query, options.get("fields", ())),
+        all_except=_names(query, options.get("all_except", ())),
+        release=_names(query, options.get("release", ())),
         reference=options.get("reference"),
         id=options.get("confirm"),
         confirm="confirm" in options,
     )
 
 
-def _names(given: str | Iterable[str]) -> Iterable[str]:
-    return [given] if isinstance(given, str) else given
+def _names(query: QueryLike, given: str | Iterable[str]) -> list[str]:
+    return erased_names(query, [given] if isinstance(given, str) else given)

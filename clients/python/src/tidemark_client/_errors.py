@@ -143,7 +143,7 @@ class TooManyEventsError(TidemarkError):
         self.events_max = events_max
 
     def __str__(self) -> str:
-        advice = "narrow the query, use latest(), cache the model, or raise events_max"
+        advice = "narrow the query, use latest(), or cache the model; decide, execute and state also take events_max"
         return f"more than {self.events_max} events match: {advice}"
 
 

@@ -35,6 +35,7 @@ Attributes: TypeAlias = Mapping[str, str | int | Sequence[str | int] | Set[str |
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
+_LAST_POSITION = Position(2**63 - 1, 2**63 - 1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +87,12 @@ class NewEvent:
         # A second save of this event would find a generator empty, and have no condition.
         if self.fire_if and isinstance(self.fire_if, Iterator):
             self.fire_if = tuple(self.fire_if)
+
+
+class CheckedData(bytes):
+    """Data that is checked again when it is saved, because only then the rest of its event is known."""
+
+    check: Callable[["Event"], None]
 
 
 @dataclass(slots=True)
@@ -194,6 +201,23 @@ def add_event(save: v1.SaveEventsRequest, event: NewEvent) -> None:
         message.ttl_ms = milliseconds("ttl", event.ttl)
     if event.fire_if:
         message.fire_if.extend(map(observation_message, event.fire_if))
+    if type(event.data) is CheckedData:
+        event.data.check(_as_if_stored(message))
+
+
+def _as_if_stored(message: v1.EventToSave) -> Event:
+    """The event as a reader would get it: appended now, and after all others."""
+    now = datetime.now(UTC)
+    return Event(
+        message.event_type,
+        message.data,
+        position=_LAST_POSITION,
+        id=message.event_id,
+        metadata=message.metadata,
+        attributes=_attributes_of(message),
+        created_at=now,
+        appended_at=now,
+    )
 
 
 def written_of(message: v1.WriteResult) -> Written:
@@ -218,7 +242,7 @@ def event_of(message: v1.Event) -> Event:
     return event
 
 
-def _attributes_of(message: v1.Event) -> dict[str, list[str | int]]:
+def _attributes_of(message: v1.Event | v1.EventToSave) -> dict[str, list[str | int]]:
     attributes: dict[str, list[str | int]] = {}
     for attribute in message.attributes:
         value = attribute.integer if attribute.HasField("integer") else attribute.text

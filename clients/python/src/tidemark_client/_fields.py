@@ -2,7 +2,7 @@
 
 import dataclasses
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import date, datetime
 from decimal import Decimal
@@ -48,6 +48,8 @@ class Field:
     """What decoding tries, in that order."""
     default: Callable[[], Any] | None
     is_default_constant: bool
+    takes_own_name: bool = False
+    """pydantic also reads it from its name in the code. That serves constructors, and is no former name."""
 
     @cached_property
     def is_moved(self) -> bool:
@@ -103,6 +105,19 @@ def _fields_of(cls: Any) -> dict[str, Field]:
     else:
         fields = []
     return {field.name: field for field in fields}
+
+
+def fields_within(hint: Any) -> Iterator[Field]:
+    """The fields that follow a dot after a value of this type. To a name, a list stands for its elements."""
+    for member, is_literal in alternatives(hint):
+        origin = get_origin(member) or member
+        if is_literal or issubclass(origin, Mapping):
+            continue
+        fields = fields_of(origin).values()
+        for field in fields:
+            yield from [field] if field.written else fields_within(field.hint)
+        for argument in () if fields else get_args(member):
+            yield from fields_within(argument)
 
 
 @cache
@@ -167,13 +182,16 @@ def _pydantic_field(cls: Any, name: str, info: Any) -> Field:
     written: Name = () if cls.__pydantic_root_model__ else (info.serialization_alias or name,)
     aliases = getattr(info.validation_alias, "choices", [info.validation_alias or name])
     read = [tuple(getattr(alias, "path", [alias])) for alias in aliases]
-    if cls.model_config.get("populate_by_name") or cls.model_config.get("validate_by_name"):
-        read.append((name,))
+    is_by_name = cls.model_config.get("populate_by_name") or cls.model_config.get("validate_by_name")
+    if is_by_name and written == (name,):
+        read.append(written)
     taken = [other.serialization_alias or key for key, other in cls.model_fields.items()]
     former = _former_names(cls, [*info.metadata, info.annotation], taken)
     names = tuple(dict.fromkeys([*(read if written in read else [written]), *former]))
     is_constant = info.default_factory is None or _is_constant(info.default_factory)
-    return Field(cls, name, info.annotation, written, names, None if info.is_required() else default, is_constant)
+    takes_own_name = bool(is_by_name) and (name,) not in names and bool(written)
+    default_if_any = None if info.is_required() else default
+    return Field(cls, name, info.annotation, written, names, default_if_any, is_constant, takes_own_name)
 
 
 def _former_names(cls: Any, annotations: list[Any], taken: list[str]) -> list[Name]:

@@ -4,7 +4,7 @@ The generators of msgspec and pydantic describe their own JSON, in which a decim
 fields that selections use.
 """
 
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag
@@ -19,7 +19,7 @@ from tidemark_client._errors import ApiError
 from tidemark_client._fields import Field, alternatives, fields_of, item_hints
 from tidemark_client._json import from_json, is_pydantic, is_record, stored_scalar, to_json
 from tidemark_client._query import QueryLike, query_message
-from tidemark_client._stored_forms import FORMS, Schema, limits_of, pinned, unpinned
+from tidemark_client._stored_forms import FORMS, Schema, limits_of, pinned, unpinned, without_keyword
 from tidemark_client._tasks import logger
 from tidemark_client._typed import codec_of
 from tidemark_client.v1._calls import AsyncCalls
@@ -31,6 +31,8 @@ _JSON_TYPES: dict[type, str] = {
     **dict.fromkeys([float, Decimal], "number"),
     **dict.fromkeys([str, datetime, date, time, timedelta, UUID], "string"),
 }
+_EARLIER_FORMER = "\0formerly"
+"""A keyword that is never sent: the `x-formerly` that earlier releases of the client have derived."""
 _OTHER_TYPES = [((bytes,), "string"), ((dict,), "object"), ((list, tuple, set, frozenset), "array")]
 
 
@@ -38,9 +40,9 @@ async def declare(
     client: AsyncCalls, boundary: str, classes: Iterable[type], attributes: Iterable[str], confirm: bool
 ) -> list[v1.DeclaredSchema]:
     names = sorted([attributes] if isinstance(attributes, str) else attributes)
-    request = v1.DeclareSchemasRequest(
-        boundary=boundary, schemas=[_message(cls, names) for cls in classes], dry_run=True, confirm=confirm
-    )
+    derived = [_derived(cls, names) for cls in classes]
+    schemas = [_as_message(*one) for one in derived]
+    request = v1.DeclareSchemasRequest(boundary=boundary, schemas=schemas, dry_run=True, confirm=confirm)
     response = await client.call("EventTypes.DeclareSchemas", request)
     if any(schema.is_new for schema in response.schemas):
         request.dry_run = False
@@ -49,19 +51,35 @@ async def declare(
         except ApiError as error:
             if error.reason != "PERMISSION_DENIED":
                 raise
-            request.dry_run = True
-            for message, declared in zip(request.schemas, response.schemas, strict=True):
-                if declared.is_new:
-                    message.schema = to_json(unpinned(from_json(message.schema.encode()))).decode()
-            response = await client.call("EventTypes.DeclareSchemas", request)
-            if any(schema.is_new for schema in response.schemas):
+            if (earlier := await _earlier_declared(client, request, response, derived)) is None:
                 raise
-            response.warnings.append(
-                f"the schemas of {boundary} do not check the stored form of values yet: declare them once with MANAGE"
-            )
+            response = earlier
     for warning in response.warnings:
         logger.warning("%s", warning)
     return list(response.schemas)
+
+
+async def _earlier_declared(
+    client: AsyncCalls,
+    request: v1.DeclareSchemasRequest,
+    response: v1.DeclareSchemasResponse,
+    derived: list[tuple[str, Schema]],
+) -> v1.DeclareSchemasResponse | None:
+    """Looks for the new schemas as earlier releases of the client have derived them, so an upgrade needs no MANAGE."""
+    request.dry_run = True
+    forms: list[tuple[Callable[[Schema], Schema], str]] = [
+        (_with_own_names, "still have names of the code as former names"),
+        (lambda schema: unpinned(_with_own_names(schema)), "do not check the stored form of values yet"),
+    ]
+    for earlier_form, lack in forms:
+        for message, declared, (name, schema) in zip(request.schemas, response.schemas, derived, strict=True):
+            if declared.is_new:
+                message.CopyFrom(_as_message(name, earlier_form(schema)))
+        response = await client.call("EventTypes.DeclareSchemas", request)
+        if not any(schema.is_new for schema in response.schemas):
+            response.warnings.append(f"the schemas of {request.boundary} {lack}: declare them once with MANAGE")
+            return response
+    return None
 
 
 async def check(client: AsyncCalls, boundary: str, query: QueryLike, classes: Iterable[type]) -> list[v1.QueryFinding]:
@@ -73,10 +91,26 @@ async def check(client: AsyncCalls, boundary: str, query: QueryLike, classes: It
     return list(response.findings)
 
 
-def _message(cls: type, attributes: list[str]) -> v1.EventTypeSchema:
+def _derived(cls: type, attributes: list[str]) -> tuple[str, Schema]:
+    """The event type and its schema."""
     name, *former = codec_of(cls).names
-    schema = _of_record(cls, ()) | _listed("x-formerly", former) | _listed("x-attributes", attributes)
-    return v1.EventTypeSchema(event_type=name, schema=to_json(schema).decode())
+    return name, _of_record(cls, ()) | _listed("x-formerly", former) | _listed("x-attributes", attributes)
+
+
+def _message(cls: type, attributes: list[str]) -> v1.EventTypeSchema:
+    return _as_message(*_derived(cls, attributes))
+
+
+def _as_message(name: str, schema: Schema) -> v1.EventTypeSchema:
+    return v1.EventTypeSchema(event_type=name, schema=to_json(without_keyword(schema, _EARLIER_FORMER)).decode())
+
+
+def _with_own_names(schema: Any) -> Any:
+    """As releases have derived it that took pydantic's `populate_by_name` for a rename."""
+    if isinstance(schema, dict):
+        inner = {key: _with_own_names(value) for key, value in schema.items()}
+        return inner | _listed("x-formerly", schema.get(_EARLIER_FORMER, []))
+    return [_with_own_names(part) for part in schema] if isinstance(schema, list) else schema
 
 
 def _listed(keyword: str, names: list[str]) -> Schema:
@@ -153,11 +187,14 @@ def _of_record(cls: Any, parents: tuple[Any, ...]) -> Schema:
             ".".join(key for key in name if isinstance(key, str)) for name in field.names if name != field.written
         ]
         properties[field.written[0]] = schema | _listed("x-formerly", former)
+        if field.takes_own_name:
+            properties[field.written[0]][_EARLIER_FORMER] = [*former, field.name]
         required += [] if field.default else [str(field.written[0])]
     schema = {"type": "object", "properties": properties, "required": required}
     extra = getattr(cls, "model_config", {}).get("extra")
     if extra == "forbid":
         names = {name[0] for field in fields_of(cls).values() for name in field.names}
+        names.update(field.name for field in fields_of(cls).values() if field.takes_own_name)
         return pinned(schema, {"propertyNames": {"enum": sorted(names)}})
     return schema | ({"additionalProperties": {}} if extra == "allow" else {})
 

@@ -15,6 +15,23 @@ def encode_state(state: object, order: Any = None) -> bytes:
     return msgspec.json.encode(state, enc_hook=_dump_model, order=order)
 
 
+def encode_sorted(state: object) -> bytes:
+    """The same for equal states in every process."""
+    try:
+        return encode_state(state, "deterministic")
+    except TypeError:
+        # msgspec sorts only keys that are strings.
+        return encode_state(_with_sorted_keys(state), "deterministic")
+
+
+def _with_sorted_keys(value: Any) -> object:
+    """Turns each dictionary into a sorted list of its items, and each other container into a list of its parts."""
+    if isinstance(value, dict):
+        return sorted(map(encode_sorted, map(list, value.items())))
+    parts = _parts(value)
+    return value if parts is None else [_with_sorted_keys(part) for part in parts]
+
+
 def _dump_model(value: Any) -> object:
     if not is_record(type(value)):
         raise TypeError(f"the state of a cached model cannot hold {type(value).__name__}: use a dataclass")

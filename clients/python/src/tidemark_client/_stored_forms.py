@@ -42,9 +42,13 @@ def pinned(schema: Schema, form: Schema | None) -> Schema:
 
 def unpinned(schema: Any) -> Any:
     """As earlier releases of the client have derived it."""
+    return without_keyword(schema, _KEYWORD)
+
+
+def without_keyword(schema: Any, keyword: str) -> Any:
     if isinstance(schema, dict):
-        return {key: unpinned(value) for key, value in schema.items() if key != _KEYWORD}
-    return [unpinned(part) for part in schema] if isinstance(schema, list) else schema
+        return {key: without_keyword(value, keyword) for key, value in schema.items() if key != keyword}
+    return [without_keyword(part, keyword) for part in schema] if isinstance(schema, list) else schema
 
 
 def limits_of(classes: Iterable[type], constraints: list[object]) -> Schema:

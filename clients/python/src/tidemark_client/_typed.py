@@ -3,12 +3,12 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, TypeAlias, TypedDict, TypeVar, Unpack
 
 import msgspec
 
-from tidemark_client._events import Attributes, Duration, Event, NewEvent, Observation, Payload, Record
+from tidemark_client._events import Attributes, CheckedData, Duration, Event, NewEvent, Observation, Payload, Record
 from tidemark_client._fields import decoder_of
 from tidemark_client._json import from_json, is_pydantic, is_record, to_json
 from tidemark_client._renames import marks_of, rename
@@ -70,7 +70,23 @@ class Codec:
                 )
         except (msgspec.DecodeError, TypeError, ValueError) as error:
             raise ValueError(f"this {self.cls.__name__} could not be read back: {error}") from error
-        return data
+        if self.upcast is None:
+            return data
+        checked = CheckedData(data)
+        checked.check = partial(_check_upcast, self.cls)
+        return checked
+
+
+def _check_upcast(cls: type, event: Event) -> None:
+    """An upcast also runs on new events, so one that takes them for old ones would change them for every reader."""
+    codec = codec_of(cls)
+    problem = f"this {cls.__name__} could not be read back, and its upcast must leave current events as they are"
+    try:
+        field = difference(codec.parse(event.data), codec.decode(event))
+    except Exception as error:
+        raise ValueError(f"{problem}: {type(error).__name__}: {error}") from error
+    if field is not None:
+        raise ValueError(f"{problem}: {field or 'its value'} would change")
 
 
 _codecs: dict[type, Codec] = {}
@@ -82,7 +98,8 @@ def stored_as(
     """Decorates the class of an event. `name` is its event type, by default the name of the class.
 
     `select` also finds the types in `formerly`. `upcast` gets the data of each stored event and the event itself, and
-    returns the data in its current form. Selections do not see what it does, so rename a field with `Formerly`.
+    returns the data in its current form. It gets new events too, and a save is refused if it would change them.
+    Selections do not see what it does, so rename a field with `Formerly`.
 
     A field of a dataclass gets its stored name from `field(metadata={"stored_as": "name"})`. `upcast` uses that name.
     """

@@ -7,6 +7,7 @@ from tidemark_client import v1
 from tidemark_client._events import Duration, Event, milliseconds
 from tidemark_client._position import Position, position_message
 from tidemark_client._query import QueryLike, optional_query_message
+from tidemark_client._stored_names import stored_name
 
 CONCURRENCY = 16
 GRACE = 20.0
@@ -33,7 +34,10 @@ class Group:
     max_in_flight: int = 1000
     """The events that all workers together have, or that wait for a retry."""
     ordered_by: str = ""
-    """Events with the same value of this field are delivered one at a time, and in order."""
+    """Events with the same value of this field are delivered one at a time, and in order.
+
+    With a selection as the `query`, the field may have its name in the code.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +112,7 @@ def open_message(boundary: str, group: str, name: str, create: Group | None, cha
         shortest_backoff_ms=milliseconds("shortest_backoff", create.shortest_backoff),
         longest_backoff_ms=milliseconds("longest_backoff", create.longest_backoff),
         max_in_flight=create.max_in_flight,
-        ordered_by=create.ordered_by,
+        ordered_by=stored_name(create.query, create.ordered_by, "ordered_by"),
     )
     after = position_message(create.after)
     return v1.ConsumeOpen(
