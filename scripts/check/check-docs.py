@@ -30,6 +30,7 @@ import tempfile
 import textwrap
 import time
 from collections import defaultdict
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from functools import partial
@@ -245,6 +246,17 @@ def check_page(tidemark: Path, page: Path) -> str | None:
     return None
 
 
+def stale_excerpts() -> Iterator[str]:
+    """The READMEs of the clients are not run here, but their excerpts come from tests."""
+    for folder in {*FOLDERS.values(), ROOT / "eventsourcing"}:
+        for block in blocks_of(folder / "README.md"):
+            try:
+                if block.source:
+                    check_excerpt(block.text, block.source)
+            except Mismatch as mismatch:
+                yield f"{os.path.relpath(folder)}/README.md:{block.line}: {mismatch}"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("tidemark", type=Path, help="the binary")
@@ -258,6 +270,7 @@ def main() -> None:
         parser.error("set NATS_SERVERS=$(scripts/setup/nats-servers.sh)")
     with ThreadPoolExecutor(3) as pool:
         problems = [*broken_links(ROOT), *filter(None, pool.map(partial(check_page, options.tidemark), options.pages))]
+    problems += stale_excerpts()
     if problems:
         sys.exit("\n".join(problems))
     print(f"the examples of {len(options.pages)} pages run as shown, and all links resolve")
