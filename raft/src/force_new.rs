@@ -66,7 +66,7 @@ pub async fn force_new(
             let old = Identity::load(vfs, data_dir)?;
             let old = old.ok_or_else(|| StartError::NothingHeld { dir: data_dir.to_owned() })?;
             // Only a stopped node can be opened, and only one that is whole.
-            let (log, databases) = open(data_dir, old, group_id, &engine, &environment)?;
+            let (log, databases) = open(data_dir, old, group_id, &engine, &environment).await?;
             drop(databases);
             close(&log, data_dir).await?;
             let identity = Identity {
@@ -86,7 +86,7 @@ pub async fn force_new(
         // Until then the directory has its old identity.
         let old = Identity::read(vfs, data_dir)?;
         let old = old.ok_or_else(|| StartError::NothingHeld { dir: data_dir.to_owned() })?;
-        let (log, databases) = open(data_dir, old, group_id, &engine, &environment)?;
+        let (log, databases) = open(data_dir, old, group_id, &engine, &environment).await?;
         let replica = Replica::open(environment.clone(), Arc::new(databases), log.handle(), group_id);
         let replica = replica.map_err(failed(data_dir))?;
         apply_all(&replica, &log, data_dir).await?;
@@ -123,7 +123,7 @@ fn open_log(
     SegmentLog::open(options).map_err(|source| StartError::Log { dir, source })
 }
 
-fn open(
+async fn open(
     data_dir: &Path,
     identity: Identity,
     group_id: u32,
@@ -132,8 +132,14 @@ fn open(
 ) -> Result<(SegmentLog, Databases), StartError> {
     let log = open_log(data_dir, identity, group_id, environment)?;
     let vfs = Arc::clone(&environment.vfs);
-    let databases = Databases::open(Arc::clone(engine), vfs, &data_dir.join("kv"))?;
-    Ok((log, databases))
+    match Databases::open(Arc::clone(engine), vfs, &data_dir.join("kv")) {
+        Ok(databases) => Ok((log, databases)),
+        Err(error) => {
+            // The caller may try the other engine at once, and a log that is only dropped keeps its lock for a moment.
+            close(&log, data_dir).await?;
+            Err(error)
+        }
+    }
 }
 
 async fn close(log: &SegmentLog, data_dir: &Path) -> Result<(), StartError> {

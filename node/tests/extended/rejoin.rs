@@ -120,6 +120,19 @@ async fn a_cluster_is_rejoined_after_a_restore_and_after_force_new() {
     assert_eq!(run(&cluster, &shell, "tidemark count b").await, "1\n");
 }
 
+/// The second attempt once found the log still locked by the first, but only at times.
+#[cfg(feature = "rocksdb")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn force_new_finds_the_engine_of_the_directory() {
+    let mut cluster = Cluster::start(1, |_| {}).await;
+    crate::support::create(&cluster.client(0).await, crate::support::boundary("b")).await;
+    cluster.stop_node(0).await;
+    let config = Config { engine: tidemark_node::config::Engine::RocksDb, ..cluster.config(0).clone() };
+    for _ in 0..30 {
+        node::force_new(&config).await.unwrap();
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_empty_founders_wait_for_the_third() {
     let mut cluster = Cluster::start(3, |config| config.cluster.rejoin = true).await;
