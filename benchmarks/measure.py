@@ -24,6 +24,8 @@ from tables.figures import Settings, progress
 ALL = ["peers", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
 OTHERS = ["builds", "counts", "schemas", "profile", "console", "clients", "rush", "projections", "models", "retention", "archive", "soak"]
 OTHERS += ["restarts", "zones", "links", "neighbours", "upkeep", "erasures", "backlogs", "stalled"]
+MODULES = {"backlogs": "readers.backlogs", "stalled": "readers.stalled", "erasures": "upkeep.erasures"}
+"""Those that are not named as their tables."""
 SLOW_SYNCS = ["peers", "--slow-syncs", "--only", "conditions", "decisions"]
 RELEASE = TARGET / "dist/tidemark"
 SECONDS_MIN = 3
@@ -43,7 +45,7 @@ def parse(words: list[str]) -> list[argparse.Namespace]:
     tables = parser.add_subparsers(required=True, dest="table", metavar="TABLE")
     tables.add_parser("all", help=f"{', '.join(ALL)}; implies --write")
     for name in ALL + OTHERS:
-        module = importlib.import_module(f"tables.{name}")
+        module = importlib.import_module(f"tables.{MODULES.get(name, name)}")
         own = tables.add_parser(name, help=module.__doc__, description=module.__doc__)
         module.add_arguments(own)
         own.set_defaults(measure=module.measure, marker=None)

@@ -241,7 +241,7 @@ consumers() { "$built/chaos" groups --part settle --events 5000 --kills 1 --engi
 can_search_tables() {
     scripts/setup/rocksdb-prebuilt.sh >/dev/null || { skip "the search of table files needs the prebuilt RocksDB"; return 1; }
 }
-scrubbed_files() { scripts/check/check-scrubs.py "$built/tidemark" "$@"; }
+scrubbed_files() { scripts/check/scrubs/check.py "$built/tidemark" "$@"; }
 demo() { (cd "$built" && ./tidemark demo --engine "$1"); }
 
 tier_test-faults() {

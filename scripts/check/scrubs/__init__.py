@@ -1,1 +1,1 @@
-"""The parts of check-scrubs.py."""
+"""Random erasures, snapshots and scrubs on real nodes. `check.py` runs them."""

@@ -11,11 +11,11 @@ from pathlib import Path
 
 from local_nodes import stop, wait_until
 
-from .cluster import Cluster
-from .delivery import catch_up, consume
-from .failover.writes import ask_nats
-from .figures import Runs, Settings, Timed, event_count, print_table, repeated
-from .peers.other_stores import NATS
+from ..cluster import Cluster
+from ..delivery import catch_up, consume
+from ..failover.writes import ask_nats
+from ..figures import Runs, Settings, Timed, event_count, print_table, repeated
+from ..peers.other_stores import NATS
 
 RELAY = "a relay fills a stream with three replicas"
 FROM_A_CLUSTER = {"a subscription catches up": catch_up, "a consumer group delivers and settles": consume}

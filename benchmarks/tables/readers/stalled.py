@@ -10,9 +10,9 @@ from functools import partial
 from local_nodes import metric
 from usage import memory_mib, wait_until_quiet
 
-from .cluster import Cluster
-from .delivery import catch_up
-from .figures import Runs, Settings, event_count, print_table, repeated
+from ..cluster import Cluster
+from ..delivery import catch_up
+from ..figures import Runs, Settings, event_count, print_table, repeated
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, SETTINGS, PING = 0, 1, 4, 6

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks that no member's files have an erased or deleted value after a scrub, whatever happened before it.
 
-    scripts/check/check-scrubs.py target/release/tidemark --seed 1 --minutes 30
+    scripts/check/scrubs/check.py target/release/tidemark --seed 1 --minutes 30
 
 Each round has three new nodes on loopback and the next seed. With every third seed, one node has SQLite. A round that fails keeps
 its files. The search needs RocksDB's sst_dump, which is compiled from the prebuilt library.
@@ -18,9 +18,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "lib"))
 
 from member_files import sst_dump
+
 from scrubs import orphans
 from scrubs.cluster import MEMBERS, Cluster
 from scrubs.workload import Workload

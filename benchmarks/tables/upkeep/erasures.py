@@ -9,8 +9,8 @@ from typing import Any
 from shop import BOUNDARY, Shop, settle
 from usage import MIB, wait_until_quiet
 
-from .figures import Runs, Settings, event_count, print_table
-from .upkeep import FLAGS, SCALED
+from ..figures import Runs, Settings, event_count, print_table
+from . import FLAGS, SCALED
 
 MANY = 100
 CUSTOMERS_PER_TURN = MANY + 3

@@ -1,0 +1,1 @@
+"""The tables of what readers with a backlog cost."""
