@@ -1,13 +1,13 @@
 //! Finds the fields on which two schemas of a type disagree, so that one release may append what another cannot decode.
 //!
-//! It tries values that the schemas themselves suggest. So each finding has a value that one accepts and the other refuses.
+//! It compares their JSON types, and tries usual values and those that the schemas suggest. So it may miss a difference of patterns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     budget::{Budget, OverBudget},
     json::{Json, Number},
-    model::{Id, Keyword, ROOT, Schema},
+    model::{Id, Keyword, ROOT, Schema, Types},
 };
 
 /// The edges of the usual types of integers.
@@ -30,6 +30,9 @@ const EDGES: [&str; 12] = [
 const TIMES: [&str; 3] =
     ["2031-03-02T10:00:00.001000000Z", "2031-03-02T10:00:00.000001000Z", "2031-03-02T10:00:00.000000001Z"];
 
+/// A date, a time, a time of day, a duration and a UUID.
+const FORMS: [&str; 5] = ["2031-03-02", TIMES[0], "10:00:00", "PT1S", "0190a1b2-c3d4-7e5f-8a6b-7c8d9e0f1a2b"];
+
 /// In what two schemas disagree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -42,6 +45,8 @@ pub enum Disagreement {
     Enum,
     /// They take other numbers.
     Range,
+    /// They store other kinds of strings, such as dates and times.
+    Form,
     /// Only one takes a fraction, or the finer digits of a time.
     Precision,
 }
@@ -92,7 +97,7 @@ pub(crate) fn find(
         let sides = [Side { schema: earlier, ids: old_ids }, Side { schema: later, ids: new_ids }];
         let keywords = [sides[0].keywords(budget)?, sides[1].keywords(budget)?];
         if !name.is_empty() {
-            let kinds = compare(&sides, &keywords.concat(), budget)?;
+            let kinds = compare(&sides, &keywords, budget)?;
             if !kinds.is_empty() {
                 found.entry(name.clone()).or_default().extend(kinds);
             }
@@ -161,15 +166,15 @@ impl Trial {
     }
 }
 
-/// `keywords` are those of both sides. Another enum or type explains all further differences, so those are left out.
+/// Another enum or type explains all further differences, so those are left out.
 fn compare(
     sides: &[Side<'_>; 2],
-    keywords: &[&Keyword],
+    keywords: &[Vec<&Keyword>; 2],
     budget: &mut Budget,
 ) -> Result<BTreeSet<Disagreement>, OverBudget> {
     let mut listed = Vec::new();
     let mut numbers = Vec::from(EDGES.map(number));
-    for keyword in keywords {
+    for keyword in keywords.iter().flatten() {
         match keyword {
             Keyword::Enum(values) => {
                 listed.extend(values.iter().filter(|value| **value != Json::Null).cloned())
@@ -185,18 +190,38 @@ fn compare(
         kinds.extend(trial(&listed)?.differs.then_some(Disagreement::Enum));
         return Ok(kinds);
     }
-    let integers = trial(&numbers)?;
-    if integers.takes_any[0] != integers.takes_any[1] || trial(&[Json::Boolean(true)])?.differs {
+    if json_types(&keywords[0]) != json_types(&keywords[1]) {
         kinds.insert(Disagreement::Type);
         return Ok(kinds);
     }
-    kinds.extend(integers.differs.then_some(Disagreement::Range));
+    kinds.extend(trial(&numbers)?.differs.then_some(Disagreement::Range));
+    // The form of one side alone binds the other side too.
+    let have_forms = keywords.iter().all(|all| all.iter().any(|one| matches!(one, Keyword::StoredAs(_))));
+    let forms = trial(&FORMS.map(|text| Json::String(text.into())))?;
+    kinds.extend((have_forms && forms.differs).then_some(Disagreement::Form));
     // Unless both take the coarse values, the fine ones are refused for their range or their form.
     let times = TIMES.map(|time| Json::String(time.into()));
     let fractions_differ = trial(&["1", "2"].map(number))?.suits_both() && trial(&[number("1.5")])?.differs;
     let times_differ = trial(&times[..1])?.suits_both() && trial(&times[1..])?.differs;
     kinds.extend((fractions_differ || times_differ).then_some(Disagreement::Precision));
     Ok(kinds)
+}
+
+/// For strings, numbers, booleans, objects and arrays, whether a `type` among `keywords` names them. Without one, all count.
+fn json_types(keywords: &[&Keyword]) -> [bool; 5] {
+    let named = keywords.iter().filter_map(|keyword| match keyword {
+        Keyword::Type(types) => Some(*types),
+        _ => None,
+    });
+    let named = named.reduce(Types::with);
+    let has = |wanted: Types| named.is_none_or(|named| named.has(wanted));
+    [
+        has(Types::STRING),
+        has(Types::NUMBER) || has(Types::INTEGER),
+        has(Types::BOOLEAN),
+        has(Types::OBJECT),
+        has(Types::ARRAY),
+    ]
 }
 
 fn number(text: &'static str) -> Json<'static> {

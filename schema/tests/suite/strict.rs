@@ -71,6 +71,14 @@ fn a_declaration_finds_each_field_on_which_schemas_disagree() {
         (json!({"type": "integer"}), json!({"type": "number"}), r#"{"f": {Precision}}"#),
         (time("000Z$"), time("000000Z$"), r#"{"f": {Precision}}"#),
         (list(&object(&text)), list(&object(&integer(9))), r#"{"f.a": {Type}}"#),
+        (text.clone(), list(&text), r#"{"f": {Type}}"#),
+        (object(&text), list(&text), r#"{"f": {Type}}"#),
+        (time("Z$"), json!({"type": "string", "x-stored-as": {"format": "date"}}), r#"{"f": {Form}}"#),
+        (
+            json!({"type": "number", "minimum": 0}),
+            json!({"type": "number", "exclusiveMinimum": 0}),
+            r#"{"f": {Range}}"#,
+        ),
         (union.clone(), union, "{}"),
     ] {
         for pair in [[&one, &other], [&other, &one]] {

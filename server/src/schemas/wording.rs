@@ -143,6 +143,7 @@ pub(crate) fn disagreements(
             Disagreement::Null => "null",
             Disagreement::Enum => "the allowed values",
             Disagreement::Range => "the range",
+            Disagreement::Form => "the stored form",
             Disagreement::Precision => "the precision",
             _ => "the JSON type",
         });
