@@ -31,7 +31,11 @@ func TestAnEventThatItsUpcastWouldChangeIsNotSaved(t *testing.T) {
 	testkit.ErrorSays(t, err, "its Upcast must leave current events as they are: it would have other values in Currency")
 
 	version := map[string]any{"version": 2}
-	f.Given(priceSet{"EUR"}, tidemark.NewEvent{Data: priceSet{"USD"}, Metadata: version, Attributes: version})
+	dollars := tidemark.NewEvent{Data: priceSet{"USD"}, Metadata: version, Attributes: version}
+	setPrice := tidemark.Map(tidemark.Select(priceSet{}).Latest(), func(*tidemark.Decoded[priceSet]) ([]tidemark.NewEvent, error) {
+		return []tidemark.NewEvent{dollars}, nil
+	})
+	f.Given(priceSet{"EUR"}).When(setPrice).ThenSaves(dollars)
 	currencies := tidemark.Fold(tidemark.Select(priceSet{}), func(all string, event tidemark.Decoded[priceSet]) string {
 		return all + event.Data.Currency
 	})

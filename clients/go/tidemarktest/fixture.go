@@ -128,11 +128,12 @@ func (o *Outcome) ThenFails(target error) {
 func (o *Outcome) normalized(events []tidemark.NewEvent) (messages []*v1.EventToSave) {
 	o.t.Helper()
 	for _, event := range events {
-		event.ID, event.Metadata = "", nil
 		message, err := event.Proto()
 		if err != nil {
 			o.t.Fatal(err)
 		}
+		// Only now, because an upcast may need them to tell that the event is new.
+		message.EventId, message.Metadata = "", nil
 		// The order of keys and the spacing do not count.
 		var data any
 		decoder := json.NewDecoder(bytes.NewReader(message.Data))

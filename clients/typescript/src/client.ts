@@ -255,7 +255,10 @@ export class Client implements AsyncDisposable {
     fields: readonly string[],
     options: CallOptions & { where?: QueryLike } = {},
   ): Promise<v1.Index> {
-    const keys = fields.map((field) => ({ jsonKey: storeNameOf(storedName(options.where, field, "an index")) }));
+    const keys = fields.map((field) => {
+      const stored = storedName(options.where, field, "an index");
+      return { jsonKey: stored === field ? storeNameOf(field) : stored };
+    });
     const definition = { name, fields: keys, where: optionalQueryMessage(options.where) };
     return (await this.call(v1.Indexes.method.createIndex, { boundary, definition }, options)).index as v1.Index;
   }

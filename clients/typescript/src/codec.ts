@@ -6,7 +6,7 @@ import type { Event } from "./events.js";
 import { parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";
 import { listed, storedSchema } from "./json-schema.js";
-import { type Result, validateWithNulls } from "./nulls.js";
+import { settleNulls } from "./nulls.js";
 import { pathOf } from "./probe.js";
 import { jsonSchemaAt, objectsOf } from "./schema-parts.js";
 import { hasValue, isObject, storedForm, storedKind, valuesAt } from "./stored.js";
@@ -72,7 +72,8 @@ export class Codec {
     const stored = parseExact(text) as Record<string, unknown>;
     for (const path of compared) this.#checkKind(event, stored, path);
     const data = this.#renamed(this.#upcast ? this.#upcast(stored, event) : stored);
-    return text.includes("null") ? valueIn(validateWithNulls(this.schema, data)) : validate(this.schema, data);
+    if (text.includes("null")) settleNulls(this.schema, data);
+    return validate(this.schema, data);
   }
 
   /** Throws if the upcast takes this new event for an old one, and so would change it for every reader. */
@@ -196,11 +197,7 @@ export function validate(
   data: unknown,
   refusal = "",
 ): object | Promise<object> {
-  return valueIn(schema["~standard"].validate(data), refusal);
-}
-
-function valueIn(validated: Result | Promise<Result>, refusal = ""): object | Promise<object> {
-  return andThen(validated, (result) => {
+  return andThen(schema["~standard"].validate(data), (result) => {
     if (result.issues) throw new TypeError(refusal + result.issues.map(describe).join(", "));
     return result.value;
   });

@@ -4,7 +4,7 @@ import { call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import type { CallOptions } from "./options.js";
 import { type QueryLike, queryMessage } from "./query.js";
-import { erasedNames } from "./stored-names.js";
+import { erasedNames, withoutExpectedWarnings } from "./stored-names.js";
 import * as v1 from "./v1/index.js";
 
 const TIMEOUT_MS = 3_600_000;
@@ -61,5 +61,7 @@ export async function erase(
     id: confirm ?? "",
     confirm: confirm !== undefined,
   };
-  return (await call(cluster, v1.Erasures.method.erase, request, { ...rest, timeoutMs })) as Erased;
+  const erased = (await call(cluster, v1.Erasures.method.erase, request, { ...rest, timeoutMs })) as Erased;
+  erased.report.warnings = withoutExpectedWarnings(query, fields, erased.report.warnings);
+  return erased;
 }

@@ -1,93 +1,114 @@
-// Validates stored data in which other languages have written null for a field without a value.
+// Reads the null that other languages store for a field without a value.
 
-import { isDeepStrictEqual } from "node:util";
-import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { pathOf } from "./probe.js";
+import { Probe, syncOnly } from "./probe.js";
+import { choicesOf, type ObjectPart, type Schema } from "./schema-parts.js";
 import { isObject } from "./stored.js";
 
-export type Result = StandardSchemaV1.Result<object>;
-type Keys = readonly PropertyKey[];
+/** What a schema makes of null. `missing`: it would refuse or coerce null, but lets the field be `undefined`. */
+type Verdict = "taken" | "missing" | "coerced" | "refused";
 
-/** Yields each input that it needs validated, so it serves synchronous and asynchronous schemas alike. */
-type Steps<T> = Generator<unknown, T, Result>;
+/** How Zod and Valibot expose the parts of a schema. */
+interface Parts extends Schema {
+  def?: Schema["def"] & { type?: string; coerce?: boolean; in?: Parts; valueType?: Parts; items?: Parts[] };
+  value?: unknown;
+}
 
-/** What `z.coerce` makes of null. */
-const COERCED: readonly unknown[] = [new Date(0), 0, 0n, false, "null"];
+const verdicts = new WeakMap<Schema, Verdict>();
 
 /**
- * A null that the schema refuses or coerces counts as a missing field, as it does for a node. It is an issue unless the
- * field is optional: 1970, 0 or a default would be another value than its writer meant.
+ * Removes each null that stands for a missing optional field, as it does for a node. Throws if `z.coerce` would make
+ * 1970, 0, false or "null" of one. Any other null is left to the schema, as are those in parts that it does not expose.
  */
-export function validateWithNulls(schema: StandardSchemaV1<unknown, object>, data: unknown): Result | Promise<Result> {
-  const steps = read(data);
-  const next = (step: IteratorResult<unknown, Result>): Result | Promise<Result> => {
-    if (step.done) return step.value;
-    const result = schema["~standard"].validate(step.value);
-    return result instanceof Promise ? result.then((one) => next(steps.next(one))) : next(steps.next(result));
-  };
-  return next(steps.next());
+export function settleNulls(schema: Schema, data: unknown): void {
+  settle([schema], data, []);
 }
 
-function* read(data: unknown): Steps<Result> {
-  const first = yield data;
-  const refused = (first.issues ?? []).map(pathOf).filter((keys) => valueAt(data, keys) === null);
-  if (first.issues && refused.length === 0) return first;
-  const accepted = refused.reduce(without, data);
-  const second = first.issues ? yield accepted : first;
-  if (second.issues || refused.some((keys) => !isMissing(second.value, keys))) return first;
-
-  const coerced: Keys[] = [];
-  for (const keys of nullsIn(accepted, [])) {
-    if (yield* isCoerced(accepted, keys, valueAt(second.value, keys))) coerced.push(keys);
+/** `schemas` are those that may describe the object or the array `data`. `path` is changed on the way, and restored. */
+function settle(schemas: Schema[], data: unknown, path: string[]): void {
+  if (schemas.length === 0 || !(Array.isArray(data) || isObject(data))) return;
+  const shapes = schemas.flatMap(alternativesOf).filter((shape) => mayDescribe(shape, data));
+  for (const [key, value] of Object.entries(data)) {
+    if (typeof value !== "object") continue;
+    const inner = shapes.flatMap((shape) => partOf(shape, key, Array.isArray(data)) ?? []);
+    path.push(key);
+    if (value !== null) settle(inner, value, path);
+    else if (isMissing(inner, path, Array.isArray(data))) delete (data as Record<string, unknown>)[key];
+    path.pop();
   }
-  if (coerced.length === 0) return second;
-  const third = yield coerced.reduce(without, accepted);
-  const isNeeded = (keys: Keys) =>
-    third.issues ? third.issues.some((issue) => isDeepStrictEqual(pathOf(issue), keys)) : !isMissing(third.value, keys);
-  const message = "is null, which the schema would turn into another value: make it optional or nullable";
-  const needed = coerced.filter(isNeeded);
-  return needed.length > 0 ? { issues: needed.map((path) => ({ path, message })) } : third;
 }
 
-/** Whether the schema has made `value` of the null at `keys` as it would of any falsy value, and not on purpose. */
-function* isCoerced(data: unknown, keys: Keys, value: unknown): Steps<boolean> {
-  if (!COERCED.some((one) => isDeepStrictEqual(one, value))) return false;
-  // A coercion takes `false` and `true` for two values. A fallback, or a schema of another type, does not.
-  const [ofFalse, ofTrue] = [yield withValue(data, keys, false), yield withValue(data, keys, true)];
-  if (ofFalse.issues || ofTrue.issues) return false;
-  if (isDeepStrictEqual(valueAt(ofFalse.value, keys), valueAt(ofTrue.value, keys))) return false;
-  // Any schema of booleans does, but only a coercion takes a string.
-  return typeof value !== "boolean" || isTrueAt(yield withValue(data, keys, "a"), keys);
+/** Whether the null at `path` stands for a missing field. */
+function isMissing(schemas: Schema[], path: string[], isElement: boolean): boolean {
+  const all = schemas.map(verdictOf);
+  if (all.includes("taken")) return false;
+  if (all.includes("missing") && !isElement) return true;
+  if (!schemas.some(coercesNull)) return false;
+  throw new TypeError(`${path.join(".")}: is null, which z.coerce would turn into another value: make it nullable`);
 }
 
-function isTrueAt(result: Result, keys: Keys): boolean {
-  return !result.issues && valueAt(result.value, keys) === true;
+function verdictOf(schema: Schema): Verdict {
+  let verdict = verdicts.get(schema);
+  if (!verdict) {
+    const read = (stored: unknown) => syncOnly(new Probe(schema, []).read(stored));
+    const isCoerced = coercesNull(schema);
+    const missing = read(undefined);
+    if (!isCoerced && read(null) !== "rejected") verdict = "taken";
+    else if (typeof missing === "object" && (missing.value === undefined || hasFallback(schema))) verdict = "missing";
+    else verdict = isCoerced ? "coerced" : "refused";
+    verdicts.set(schema, verdict);
+  }
+  return verdict;
 }
 
-/** An element of an array cannot be missing. */
-function isMissing(data: unknown, keys: Keys): boolean {
-  return typeof keys.at(-1) === "string" && valueAt(data, keys) === undefined;
+/** Whether a null reaches a `z.coerce`. */
+function coercesNull(schema: Schema): boolean {
+  const { def, options } = schema as Parts;
+  if (def?.coerce) return true;
+  if (def?.type === "nullable") return false;
+  const inner = inputOf(schema);
+  if (inner) return coercesNull(inner);
+  // A union takes its first option that accepts the value.
+  const first =
+    def?.type === "union" && (options as Schema[]).find((one) => new Probe(one, []).read(null) !== "rejected");
+  return first ? coercesNull(first) : false;
 }
 
-function* nullsIn(data: unknown, keys: Keys): Generator<Keys> {
-  if (data === null) yield keys;
-  const parts = Array.isArray(data) ? data.entries() : isObject(data) ? Object.entries(data) : [];
-  for (const [key, part] of parts) if (typeof part === "object") yield* nullsIn(part, [...keys, key]);
+/** With `catch`, the application has chosen a value for whatever cannot be read. */
+function hasFallback({ def }: Parts): boolean {
+  return def?.type === "catch";
 }
 
-function valueAt(data: unknown, keys: Keys): unknown {
-  return keys.reduce((value, key) => Object(value)[key], data);
+/** The schema that gets the input first, within a wrapper or a transformation. */
+function inputOf(schema: Schema): Schema | undefined {
+  const { def, wrapped } = schema as Parts;
+  return (wrapped ?? def?.innerType ?? def?.in) as Schema | undefined;
 }
 
-function without(data: unknown, keys: Keys): unknown {
-  return withValue(data, keys, undefined);
+/** The schemas without their wrappers, and each option of a union by itself. */
+function alternativesOf(schema: Schema): Schema[] {
+  const inner = inputOf(schema);
+  if (inner) return alternativesOf(inner);
+  const options = Array.isArray(schema.options) && !choicesOf(schema) ? (schema.options as Schema[]) : undefined;
+  return options ? options.flatMap(alternativesOf) : [schema];
 }
 
-/** A copy. `undefined` leaves the key of an object out. */
-function withValue(data: unknown, [key, ...below]: Keys, value: unknown): unknown {
-  if (key === undefined) return value;
-  const inner = withValue(Object(data)[key], below, value);
-  if (Array.isArray(data)) return Object.assign([...data], { [key]: inner });
-  const { [key]: _, ...others } = data as Record<PropertyKey, unknown>;
-  return inner === undefined ? others : { ...Object(data), [key]: inner };
+/** False for an option of a union whose literal fields have other values. */
+function mayDescribe(shape: Schema, data: object): boolean {
+  return Object.entries(fieldsOf(shape) ?? {}).every(([key, field]) => {
+    const value = Object(data)[key];
+    return field.type !== "literal" || value == null || (choicesOf(field) ?? [value]).includes(value);
+  });
+}
+
+function fieldsOf({ shape, entries }: Schema): ObjectPart["fields"] | undefined {
+  return (shape ?? entries) as ObjectPart["fields"] | undefined;
+}
+
+/** The schema of an element, a field or a value of a record. */
+function partOf(shape: Schema, key: string, isElement: boolean): Schema | undefined {
+  const { def, element, item, rest, value, type } = shape as Parts;
+  if (isElement) return (def?.items?.[Number(key)] ?? element ?? item) as Schema | undefined;
+  const fields = fieldsOf(shape);
+  if (fields && Object.hasOwn(fields, key)) return fields[key];
+  return (type === "record" ? (def?.valueType ?? value) : (rest ?? def?.catchall)) as Schema | undefined;
 }

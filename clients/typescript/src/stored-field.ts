@@ -27,6 +27,8 @@ export interface Step {
   names: readonly string[];
   probe: Probe;
   isInArray: boolean;
+  /** False if a union has an object without this key. */
+  isInAllObjects: boolean;
 }
 
 export class StoredField {
@@ -133,8 +135,9 @@ export function storedFields(
       const others = otherKeysOf(schema);
       return others ? { probe: new Probe(others, [], { schema, key }), isInArray } : [];
     });
+    const isInAllObjects = children?.length === objects?.length;
     return (children ?? [hiddenChild(within, owner?.keys ?? [], key)]).flatMap(({ probe, isInArray }) => {
-      const step = { key, names, probe, isInArray: wasInArray || isInArray };
+      const step = { key, names, probe, isInArray: wasInArray || isInArray, isInAllObjects };
       return chains(probe, depth + 1, step.isInArray).map((rest) => [step, ...rest]);
     });
   }

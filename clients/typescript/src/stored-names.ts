@@ -2,6 +2,9 @@
 
 import { Selection } from "./selection.js";
 
+/** Other names need quotes in an erasure, as in a query. */
+const PLAIN = /^[A-Za-z][\w.-]*$/;
+
 /** The names under which the selected types store the field `name`. Any other name stays as it is. */
 function storedNames(query: unknown, name: string): string[] {
   const codecs = query instanceof Selection ? query.codecs() : [];
@@ -25,13 +28,27 @@ export function storedName(query: unknown, name: string, purpose: string): strin
   throw new TypeError(`${purpose} takes one name, but the selected types store ${name} as ${first} and ${second}`);
 }
 
-/** For a list of an erasure, whose names may end with `^=PREFIX`. */
+/**
+ * For a list of an erasure, whose names may end with `^=PREFIX`. Each name stays beside its stored ones, because an
+ * attribute may have it too.
+ */
 export function erasedNames(query: unknown, given: string | readonly string[]): string[] {
   const names = [given].flat();
-  return names.flatMap((entry) => {
-    const [name = entry] = entry.split("^=");
-    const stored = storedNames(query, name).map((one) => one + entry.slice(name.length));
-    // Beside its stored name, a name of the code can only mean an attribute.
-    return stored.every((one) => names.includes(one)) ? [entry] : stored;
+  const added = names.flatMap((entry) => {
+    const name = nameIn(entry);
+    const others = storedNames(query, name).filter((stored) => stored !== name);
+    return others.map((stored) => (PLAIN.test(stored) ? stored : JSON.stringify(stored)) + entry.slice(name.length));
   });
+  return [...names, ...new Set(added.filter((entry) => !names.includes(entry)))];
+}
+
+/** Leaves out the node's warnings that no event has a name of the code, which is as expected. */
+export function withoutExpectedWarnings(query: unknown, fields: string | readonly string[], warnings: string[]) {
+  const inCode = [fields].flat().filter((entry) => !storedNames(query, nameIn(entry)).includes(nameIn(entry)));
+  const expected = inCode.map((entry) => `no matching event has the field ${entry}`);
+  return warnings.filter((warning) => !expected.includes(warning.replace(/ under this name$/, "")));
+}
+
+function nameIn(entry: string): string {
+  return entry.split("^=")[0] ?? entry;
 }

@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { Client } from "./client.js";
-import { eventMessage, listOf, type NewEvent } from "./events.js";
+import { CHECK, eventMessage, listOf, type NewEvent } from "./events.js";
 import { parseExact } from "./exact.js";
 import { CachedFacts } from "./facts/cached.js";
 import { decodeState, encodeState } from "./facts/state-text.js";
@@ -116,7 +116,9 @@ async function differenceOf(client: Client, boundary: string, facts: CachedFacts
 }
 
 function compared(event: NewEvent): object {
-  const message = eventMessage({ ...event, id: undefined, metadata: undefined });
+  // Without its metadata, an upcast may take the event for an old one.
+  const { [CHECK]: _, ...unchecked } = event as NewEvent & { [CHECK]?: unknown };
+  const message = eventMessage({ ...unchecked, id: undefined, metadata: undefined });
   const data = Buffer.from(message.data);
   return { ...message, data: event.contentType ? data : parseExact(data.toString()) };
 }

@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { ALWAYS, type Alternatives, both, negation, type Tag } from "./alternatives.js";
 import { Decimal } from "./exact.js";
+import { SAMPLES } from "./probe.js";
 import { hasValue, holds, isNumeric, isObject, storedForm, storedKind } from "./stored.js";
 import { NeverMatches, type Step, type StoredField, Untranslatable, type Vacant } from "./stored-field.js";
 
@@ -174,7 +175,9 @@ class Comparison {
 }
 
 /** Whether every event that can be decoded has the field, perhaps by its default. */
-function isNeverNull({ vacant, later }: StoredField): boolean {
+function isNeverNull({ vacant, later, steps }: StoredField): boolean {
+  const mayBeScalar = ({ probe }: Step) => SAMPLES.some((sample) => probe.read(sample) !== "rejected");
+  if (steps.some((step) => !step.isInAllObjects) || steps.slice(0, -1).some(mayBeScalar)) return false;
   const isValue = (one: Vacant) => one !== "unknown" && !(Array.isArray(one) && one.some((value) => value == null));
   const hasParents = vacant.slice(0, -1).every((readings) => readings.length === 0);
   return later.length === 0 && hasParents && (vacant.at(-1) ?? []).every(isValue);

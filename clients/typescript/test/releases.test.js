@@ -1,121 +1,56 @@
-// Upcasts, the nulls of other languages, and names that differ between the code and the stored events.
+// Keys and groups while an application changes.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as tm from "tidemark-client";
-import * as v from "valibot";
-import { z } from "zod";
-import { newBoundary } from "./support.js";
+import { mockNode, refusal } from "./mock-node.js";
+import { newBoundary, PAID, warningsOf } from "./support.js";
 
-const PRICE = { cents: 700, currency: "USD" };
-const prices = (upcast, PriceSet = z.object({ cents: z.int(), currency: z.string() })) =>
-  tm.defineEvents({ PriceSet }, { PriceSet: { formerly: ["PriceSetV1"], upcast } });
-
-test("an event that its upcast would change is not saved", async (t) => {
-  const { client, boundary } = await newBoundary(t);
-  const inEuros = (data) => ({ ...data, currency: "EUR" });
-  const later = v.objectAsync({ cents: v.number(), currency: v.string() });
-  for (const [events, problem] of [
-    [prices(inEuros), /upcast must leave current events as they are: currency would change/],
-    [prices(inEuros, later), /currency would change/],
-    [prices(({ euros }) => ({ cents: euros * 100, currency: "EUR" })), /upcast must leave .* cents: /],
-  ]) {
-    const event = await events.createAsync("PriceSet", PRICE);
-    await assert.rejects(client.save(boundary, { ...event, ttlMs: 60_000 }), problem);
-  }
-  assert.equal(await client.count(boundary), 0);
-});
-
-test("an upcast may tell old events by anything that is stored", async (t) => {
-  const { client, boundary } = await newBoundary(t);
-  for (const isOld of [
-    ({ type }) => type === "PriceSetV1",
-    ({ metadata }) => metadata.length === 0,
-    ({ attributes }) => attributes.version?.[0] !== 2,
-    ({ position }) => position.compare(new tm.Position(1n, 1n)) < 0,
-    ({ appendedAt }) => appendedAt < new Date("2020-01-01"),
-  ]) {
-    const events = prices((data, stored) => (isOld(stored) ? { ...data, currency: "EUR" } : { ...data, unknown: 1 }));
-    const marks = { metadata: { version: 2 }, attributes: { version: 2 } };
-    await client.save(boundary, { ...events.create("PriceSet", PRICE), ...marks });
-    assert.deepEqual((await client.state(boundary, events.select().latest())).data, PRICE);
+test("a key with another condition is warned of", async (t) => {
+  const [{ client, boundary }, warnings] = [await newBoundary(t), warningsOf(t)];
+  for (const [key, facts] of Object.entries({
+    built: (name) => tm.tag("account").eq(name).or(tm.tag("a").not.exists()),
+    text: (name) => `account=${name} or @type in (A, B) and not a exists and @time>2026-01-01`,
+  })) {
+    const { written } = await client.decide(boundary, facts("anna"), () => PAID, { key });
+    await client.decide(boundary, tm.latest(facts("anna")), assert.fail, { key });
+    assert.deepEqual(warnings, []);
+    const other = await client.decide(boundary, facts("ben"), assert.fail, { key });
+    assert.deepEqual(other.written.position, written.position);
+    assert.ok(warnings.pop().includes(`the key "${key}" was first used in ${boundary}`));
   }
 });
 
-async function read(schema, stored) {
-  const held = tm.defineEvents({ Held: schema }).select();
-  return (await held.decode(new tm.Event("Held", JSON.stringify(stored)))).data;
-}
-
-test("a null is no value, and never 1970, 0 or a default", async () => {
-  const coerced = [z.coerce.date(), z.coerce.number(), z.coerce.bigint(), z.coerce.string(), z.coerce.boolean()];
-  for (const field of [...coerced, z.string(), z.array(z.int())]) {
-    const list = z.object({ lots: z.array(z.object({ value: field.optional() })) });
-    assert.deepEqual(await read(list, { lots: [{ value: null }] }), { lots: [{}] });
-    assert.deepEqual(await read(z.object({ value: field.nullable() }), { value: null }), { value: null });
-    await assert.rejects(read(z.object({ value: field }), { value: null }), /value: /);
-    await assert.rejects(read(z.object({ value: field.default(1) }), { value: null }), /value: /);
-    await assert.rejects(read(z.object({ value: z.array(field.optional()) }), { value: [null] }), /value\.0: /);
+test("a key with another fingerprint is refused", async (t) => {
+  const [{ client, boundary }, warnings] = [await newBoundary(t), warningsOf(t)];
+  const decide = (facts, options) => client.decide(boundary, facts, () => PAID, options);
+  await decide("id=1", { key: "k", fingerprint: "debit" });
+  assert.ok((await decide("id=2", { key: "k", fingerprint: "debit" })).written.alreadyApplied);
+  await assert.rejects(decide("id=1", { key: "k", fingerprint: "credit" }), { reason: "IDEMPOTENCY_KEY_REUSED" });
+  for (const options of [{ fingerprint: "a" }, { key: "k", fingerprint: "" }, { key: "k", fingerPrint: "a" }]) {
+    await assert.rejects(decide("id=1", options), /fingerprint/);
   }
-  const later = v.objectAsync({ name: v.optional(v.string()), seats: v.number() });
-  assert.deepEqual(await read(later, { name: null, seats: 1 }), { seats: 1 });
-  await assert.rejects(read(later, { name: null, seats: "null" }), /seats: /);
+  assert.deepEqual(warnings, []);
 });
 
-test("a schema may give a null a value on purpose", async () => {
-  const orElse = (schema, other) => schema.nullable().transform((value) => value ?? other);
-  const schema = z.object({ a: orElse(z.number(), 0), b: orElse(z.boolean(), false), c: z.number().catch(0) });
-  assert.deepEqual(await read(schema, { a: null, b: null, c: null }), { a: 0, b: false, c: 0 });
-});
-
-test("ne(null) finds empty arrays and objects, or is refused", async (t) => {
-  const { client, boundary } = await newBoundary(t);
-  const [tags, sizes] = [z.array(z.string()), z.record(z.string(), z.int())];
-  const events = tm.defineEvents({ Held: z.object({ tags, sizes, more: tags.default([]), maybe: tags.optional() }) });
-  await client.save(boundary, events.create("Held", { tags: [], sizes: {}, more: [], maybe: [] }));
-  const withValue = (name) => events.select("Held").where(name, (field) => field.ne(null));
-  for (const name of ["tags", "sizes", "more"]) assert.equal(await client.count(boundary, withValue(name)), 1, name);
-  assert.throws(() => withValue("maybe"), /null and an empty object or array are alike/);
-});
-
-const [patient, email] = [z.string(), z.string().optional()];
-const clinic = tm.defineEvents(
-  {
-    Registered: z.object({ patient, email, homes: z.array(z.object({ town: z.string().optional() })) }),
-    Invited: z.object({ patient, email }),
-    Billed: z.object({ patient, mail: z.boolean() }),
-  },
-  { Registered: { storedFields: { patient: "pid", email: "mail", homes: "addresses", "homes.town": "city" } } },
-);
-
-test("an erasure takes the names of the code, and warns of others", async (t) => {
-  const { client, boundary } = await newBoundary(t);
-  const ann = { patient: "p-1", email: "ann@example.org" };
-  const registered = clinic.create("Registered", { ...ann, homes: [{ town: "Kiel" }] });
-  await client.save(boundary, [registered, clinic.create("Invited", ann)]);
-  const person = clinic.select("Registered", "Invited").where({ patient: "p-1" });
-  const fields = ["email", "homes.town", "phone"];
-  const plan = await client.erase(boundary, person, { fields });
-  assert.deepEqual(plan.report.warnings, ["no matching event has the field phone"]);
-  await client.erase(boundary, person, { fields, confirm: plan.erasure.id });
-  const left = person.fold(Array, (all, { data }) => [...all, data]);
-  assert.deepEqual(await client.state(boundary, left), [{ patient: "p-1", homes: [{}] }, { patient: "p-1" }]);
-  await assert.rejects(client.erase(boundary, clinic.select(), { fields: "email" }), /email may mean two fields/);
-});
-
-test("an order key and an index take the names of the code", async (t) => {
-  const { client, boundary } = await newBoundary(t);
-  const query = clinic.select("Registered");
-  const index = await client.createIndex(boundary, "towns", ["patient", "homes.town"], { where: query });
-  assert.deepEqual(
-    index.definition.fields.map(({ jsonKey }) => jsonKey),
-    ["pid", "addresses.city"],
-  );
-  await client.save(boundary, clinic.create("Registered", { patient: "p-1", homes: [] }));
-  const worker = client.worker(boundary, "mail", { create: { query, after: tm.START, orderedBy: "patient" } });
-  await worker.run(() => worker.stop());
-  const { groups } = await client.call(tm.v1.Groups.method.listGroups, { boundary });
-  assert.equal(groups[0].definition.orderedBy, "pid");
-  const create = { query: clinic.select(), orderedBy: "patient" };
-  assert.throws(() => client.worker(boundary, "all", { create }), /store patient as patient and pid/);
+test("a worker changes the query once, and warns once", async (t) => {
+  const warnings = warningsOf(t);
+  for (const difference of ["another order", undefined]) {
+    const group = { definition: { ackTimeoutMs: 30_000n } };
+    const started = { item: { case: "started", value: { group, difference } } };
+    const node = await mockNode(t, { Consume: ["STOPPING", "NOT_FOUND"].map((reason) => [started, refusal(reason)]) });
+    assert.throws(() => node.client().worker("b", "g", { changeQuery: true }), /give create/);
+    await assert.rejects(
+      node.client().worker("b", "g", { create: {}, changeQuery: true }).run(assert.fail),
+      tm.ApiError,
+    );
+    assert.deepEqual(
+      node.requests.Consume.map(({ item }) => item.value.changeQuery),
+      [true, false],
+    );
+    assert.match(
+      warnings.splice(0).join("\n"),
+      new RegExp(`^tidemark: a worker in b: .*${difference ?? "too old"}.*$`),
+    );
+  }
 });

@@ -13,7 +13,7 @@ from tidemark_client._call import call
 from tidemark_client._cluster import Cluster
 from tidemark_client._count import count_events
 from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
-from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message
+from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message, erase_response
 from tidemark_client._errors import ApiError
 from tidemark_client._events import Duration, Event, Observation, Tracking, Written, clock_ms_of
 from tidemark_client._facts import FactReader, Facts, Found, read_latest
@@ -269,7 +269,8 @@ class AsyncClient(AsyncCalls):
 
         With a selection as `where`, the fields may have their names in the code.
         """
-        keys = [tag(stored_name(where, field, "an index"))._name for field in fields]
+        stored = {field: stored_name(where, field, "an index") for field in fields}
+        keys = [tag(field)._name if stored[field] == field else stored[field] for field in fields]
         return await create_index(self, boundary, name, keys, optional_query_message(where))
 
     async def indexes(self, boundary: str) -> list[v1.Index]:
@@ -417,7 +418,8 @@ class AsyncClient(AsyncCalls):
 
         After an error the erasure may be incomplete: repeat the call with the same id.
         """
-        return await self.call("Erasures.Erase", erase_message(boundary, query, options), timeout=timeout)
+        response = await self.call("Erasures.Erase", erase_message(boundary, query, options), timeout=timeout)
+        return erase_response(response, query, options)
 
     async def _call(self, method: str, request: Message, timeout: float | None) -> Message:
         return await call(self._cluster, method, request, timeout)

@@ -14,7 +14,7 @@ from tidemark_client._as_of import AsOf
 from tidemark_client._async_client import AsyncClient
 from tidemark_client._blocking_save import BlockingSaver
 from tidemark_client._decide import EVENTS_MAX, Decided, Decider, Decision, DecisionContext
-from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message
+from tidemark_client._erase import ERASE_TIMEOUT, EraseOptions, erase_message, erase_response
 from tidemark_client._errors import ApiError, ClosedError
 from tidemark_client._events import Duration, Event, Observation, Tracking, Written
 from tidemark_client._facts import FactReader, Facts, Found
@@ -365,7 +365,8 @@ class Client(BlockingCalls):
 
         After an error the erasure may be incomplete: repeat the call with the same id.
         """
-        return self.call("Erasures.Erase", erase_message(boundary, query, options), timeout=timeout)
+        response = self.call("Erasures.Erase", erase_message(boundary, query, options), timeout=timeout)
+        return erase_response(response, query, options)
 
     head = _blocking(AsyncClient.head)
     count = _blocking(AsyncClient.count)

@@ -5,7 +5,7 @@ from typing import TypedDict
 
 from tidemark_client import v1
 from tidemark_client._query import QueryLike, query_message
-from tidemark_client._stored_names import erased_names
+from tidemark_client._stored_names import erased_names, without_expected_warnings
 
 ERASE_TIMEOUT = 3600.0
 
@@ -43,6 +43,13 @@ def erase_message(boundary: str, query: QueryLike, options: EraseOptions) -> v1.
         id=options.get("confirm"),
         confirm="confirm" in options,
     )
+
+
+def erase_response(response: v1.EraseResponse, query: QueryLike, options: EraseOptions) -> v1.EraseResponse:
+    fields = options.get("fields", ())
+    warnings = response.report.warnings
+    warnings[:] = without_expected_warnings(query, [fields] if isinstance(fields, str) else fields, warnings)
+    return response
 
 
 def _names(query: QueryLike, given: str | Iterable[str]) -> list[str]:

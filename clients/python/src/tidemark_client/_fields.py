@@ -49,7 +49,7 @@ class Field:
     default: Callable[[], Any] | None
     is_default_constant: bool
     takes_own_name: bool = False
-    """pydantic also reads it from its name in the code. That serves constructors, and is no former name."""
+    """Its name in the code is among `names` only because of `populate_by_name`, which declares no rename."""
 
     @cached_property
     def is_moved(self) -> bool:
@@ -107,17 +107,23 @@ def _fields_of(cls: Any) -> dict[str, Field]:
     return {field.name: field for field in fields}
 
 
-def fields_within(hint: Any) -> Iterator[Field]:
-    """The fields that follow a dot after a value of this type. To a name, a list stands for its elements."""
+def parts_within(hint: Any) -> Iterator[tuple[Field | None, Any]]:
+    """What a dot leads to after a value of this type: each field with its type, and the type of a mapping's values.
+
+    To a name, a list stands for its elements.
+    """
     for member, is_literal in alternatives(hint):
-        origin = get_origin(member) or member
-        if is_literal or issubclass(origin, Mapping):
+        origin, arguments = get_origin(member) or member, get_args(member)
+        if is_literal:
             continue
-        fields = fields_of(origin).values()
-        for field in fields:
-            yield from [field] if field.written else fields_within(field.hint)
-        for argument in () if fields else get_args(member):
-            yield from fields_within(argument)
+        if fields := fields_of(origin):
+            for field in fields.values():
+                yield from [(field, field.hint)] if field.written else parts_within(field.hint)
+        elif issubclass(origin, Mapping):
+            yield from [(None, argument) for argument in arguments[-1:]]
+        else:
+            for argument in arguments:
+                yield from parts_within(argument)
 
 
 @cache
@@ -182,14 +188,14 @@ def _pydantic_field(cls: Any, name: str, info: Any) -> Field:
     written: Name = () if cls.__pydantic_root_model__ else (info.serialization_alias or name,)
     aliases = getattr(info.validation_alias, "choices", [info.validation_alias or name])
     read = [tuple(getattr(alias, "path", [alias])) for alias in aliases]
-    is_by_name = cls.model_config.get("populate_by_name") or cls.model_config.get("validate_by_name")
-    if is_by_name and written == (name,):
-        read.append(written)
+    is_alias = (name,) in read
+    if cls.model_config.get("populate_by_name") or cls.model_config.get("validate_by_name"):
+        read.append((name,))
     taken = [other.serialization_alias or key for key, other in cls.model_fields.items()]
     former = _former_names(cls, [*info.metadata, info.annotation], taken)
     names = tuple(dict.fromkeys([*(read if written in read else [written]), *former]))
     is_constant = info.default_factory is None or _is_constant(info.default_factory)
-    takes_own_name = bool(is_by_name) and (name,) not in names and bool(written)
+    takes_own_name = (name,) in names and not is_alias and (name,) not in (written, *former)
     default_if_any = None if info.is_required() else default
     return Field(cls, name, info.annotation, written, names, default_if_any, is_constant, takes_own_name)
 

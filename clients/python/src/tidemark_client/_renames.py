@@ -6,7 +6,6 @@ from typing import Any, TypeVar, get_args, get_origin
 
 from tidemark_client._fields import Field, alternatives, fields_of, has_value, item_hints, stored_at
 from tidemark_client._json import is_pydantic, to_json
-from tidemark_client._tasks import logger
 
 
 def marks_of(cls: type) -> list[bytes]:
@@ -14,7 +13,6 @@ def marks_of(cls: type) -> list[bytes]:
     keys: set[str | int] = set()
     for field in _fields_below(cls, set()):
         keys.update([name[0] for name in field.names[1:]], [field.name, *field.written] if field.is_moved else [])
-        keys.update([field.name] if field.takes_own_name else [])
         if is_pydantic(field.owner) and any(inner.is_moved for inner in _fields_below(field.hint, set())):
             raise TypeError(f"pydantic ignores stored_as within {field.name!r}: use a model with an alias there")
     return [b"\\u", b"\\/", *map(to_json, keys)] if keys else []
@@ -29,8 +27,6 @@ def rename(hint: Any, data: Any) -> None:
             for field in fields.values():
                 if len(field.names) > 1 and len(field.names[0]) == 1 and isinstance(data, dict):
                     _rename_field(field, data)
-                if field.takes_own_name and isinstance(data, dict) and field.name in data:
-                    _warn_of_own_name(field)
                 rename(_bound(field.hint, member), stored_at(data, field.names[0]))
             if isinstance(data, dict):
                 _move_fields([field for field in fields.values() if field.is_moved], data)
@@ -44,17 +40,6 @@ def rename(hint: Any, data: Any) -> None:
             hints = arguments if origin is tuple and ... not in arguments else [arguments[0]] * len(data)
             for item_hint, item in zip(hints, data, strict=False):
                 rename(item_hint, item)
-
-
-@cache
-def _warn_of_own_name(field: Field) -> None:
-    logger.warning(
-        "an event has the field %s of %s under that name instead of its alias, so selections miss it: "
-        'annotate the field with Formerly("%s")',
-        field.name,
-        field.owner.__name__,
-        field.name,
-    )
 
 
 def _bound(hint: Any, owner: Any) -> Any:

@@ -31,8 +31,8 @@ _JSON_TYPES: dict[type, str] = {
     **dict.fromkeys([float, Decimal], "number"),
     **dict.fromkeys([str, datetime, date, time, timedelta, UUID], "string"),
 }
-_EARLIER_FORMER = "\0formerly"
-"""A keyword that is never sent: the `x-formerly` that earlier releases of the client have derived."""
+_OWN_NAME = "\0name"
+"""A keyword that is never sent: the name in the code that `populate_by_name` has put into `x-formerly`."""
 _OTHER_TYPES = [((bytes,), "string"), ((dict,), "object"), ((list, tuple, set, frozenset), "array")]
 
 
@@ -41,7 +41,7 @@ async def declare(
 ) -> list[v1.DeclaredSchema]:
     names = sorted([attributes] if isinstance(attributes, str) else attributes)
     derived = [_derived(cls, names) for cls in classes]
-    schemas = [_as_message(*one) for one in derived]
+    schemas = [_as_message(name, _without_renames_by_name(schema)) for name, schema in derived]
     request = v1.DeclareSchemasRequest(boundary=boundary, schemas=schemas, dry_run=True, confirm=confirm)
     response = await client.call("EventTypes.DeclareSchemas", request)
     if any(schema.is_new for schema in response.schemas):
@@ -68,8 +68,8 @@ async def _earlier_declared(
     """Looks for the new schemas as earlier releases of the client have derived them, so an upgrade needs no MANAGE."""
     request.dry_run = True
     forms: list[tuple[Callable[[Schema], Schema], str]] = [
-        (_with_own_names, "still have names of the code as former names"),
-        (lambda schema: unpinned(_with_own_names(schema)), "do not check the stored form of values yet"),
+        (lambda schema: schema, "still have names of the code as former names"),
+        (unpinned, "do not check the stored form of values yet"),
     ]
     for earlier_form, lack in forms:
         for message, declared, (name, schema) in zip(request.schemas, response.schemas, derived, strict=True):
@@ -98,19 +98,24 @@ def _derived(cls: type, attributes: list[str]) -> tuple[str, Schema]:
 
 
 def _message(cls: type, attributes: list[str]) -> v1.EventTypeSchema:
-    return _as_message(*_derived(cls, attributes))
+    name, schema = _derived(cls, attributes)
+    return _as_message(name, _without_renames_by_name(schema))
 
 
 def _as_message(name: str, schema: Schema) -> v1.EventTypeSchema:
-    return v1.EventTypeSchema(event_type=name, schema=to_json(without_keyword(schema, _EARLIER_FORMER)).decode())
+    return v1.EventTypeSchema(event_type=name, schema=to_json(without_keyword(schema, _OWN_NAME)).decode())
 
 
-def _with_own_names(schema: Any) -> Any:
-    """As releases have derived it that took pydantic's `populate_by_name` for a rename."""
-    if isinstance(schema, dict):
-        inner = {key: _with_own_names(value) for key, value in schema.items()}
-        return inner | _listed("x-formerly", schema.get(_EARLIER_FORMER, []))
-    return [_with_own_names(part) for part in schema] if isinstance(schema, list) else schema
+def _without_renames_by_name(schema: Any) -> Any:
+    """`populate_by_name` declares no rename. Selections still compare those names, so they become fields."""
+    if not isinstance(schema, dict):
+        return [_without_renames_by_name(part) for part in schema] if isinstance(schema, list) else schema
+    result = {key: _without_renames_by_name(value) for key, value in schema.items()}
+    for field in list(result.values()):
+        if isinstance(field, dict) and (own := field.pop(_OWN_NAME, None)):
+            field |= _listed("x-formerly", [name for name in field.pop("x-formerly") if name != own])
+            result.setdefault(own, {})
+    return result
 
 
 def _listed(keyword: str, names: list[str]) -> Schema:
@@ -188,13 +193,12 @@ def _of_record(cls: Any, parents: tuple[Any, ...]) -> Schema:
         ]
         properties[field.written[0]] = schema | _listed("x-formerly", former)
         if field.takes_own_name:
-            properties[field.written[0]][_EARLIER_FORMER] = [*former, field.name]
+            properties[field.written[0]][_OWN_NAME] = field.name
         required += [] if field.default else [str(field.written[0])]
     schema = {"type": "object", "properties": properties, "required": required}
     extra = getattr(cls, "model_config", {}).get("extra")
     if extra == "forbid":
         names = {name[0] for field in fields_of(cls).values() for name in field.names}
-        names.update(field.name for field in fields_of(cls).values() if field.takes_own_name)
         return pinned(schema, {"propertyNames": {"enum": sorted(names)}})
     return schema | ({"additionalProperties": {}} if extra == "allow" else {})
 

@@ -1,15 +1,19 @@
 """Translates the name of a field in the code, for the calls that take names beside a selection."""
 
+import json
+import re
 from collections.abc import Callable, Iterable
 
-from tidemark_client._fields import Field, fields_within
+from tidemark_client._fields import Field, parts_within
 from tidemark_client._selection import Selection
+
+_PLAIN = re.compile(r"[A-Za-z][\w.-]*", re.ASCII)
+"""Other names need quotes in an erasure, as in a query."""
 
 
 def stored_names(query: object, name: str) -> list[str]:
     """The names under which the selected classes store the field `name`. Any other name stays as it is."""
-    classes = [codec.cls for codec in query._codecs.values()] if isinstance(query, Selection) else []
-    keys = name.split(".")
+    classes, keys = _classes_of(query), name.split(".")
     found = {stored for cls in classes for stored in _followed(cls, keys, _in_code, _as_stored)}
     if found <= {name}:
         return [name]
@@ -32,14 +36,43 @@ def stored_name(query: object, name: str, purpose: str) -> str:
 
 
 def erased_names(query: object, given: Iterable[str]) -> list[str]:
-    """For a list of an erasure, whose names may end with `^=PREFIX`."""
-    names, translated = list(given), []
-    for entry in names:
+    """For a list of an erasure, whose names may end with `^=PREFIX`.
+
+    Each name stays beside its stored ones, because an attribute may have it too.
+    """
+    names = list(given)
+    for entry in list(names):
         name, operator, prefix = entry.partition("^=")
-        stored = [f"{one}{operator}{prefix}" for one in stored_names(query, name)]
-        # Beside its stored name, a name of the code can only mean an attribute.
-        translated += [entry] if set(stored) <= set(names) else stored
-    return translated
+        for other in _other_spellings(query, name):
+            quoted = other if _PLAIN.fullmatch(other) else json.dumps(other, ensure_ascii=False)
+            names += {f"{quoted}{operator}{prefix}"} - set(names)
+    return names
+
+
+def without_expected_warnings(query: object, fields: Iterable[str], warnings: Iterable[str]) -> list[str]:
+    """Leaves out the node's warnings that no event has a name of the code, which is as expected."""
+    expected: set[str] = set()
+    for entry in fields:
+        name, operator, prefix = entry.partition("^=")
+        in_code = {name, *_other_spellings(query, name)} - set(stored_names(query, name))
+        expected.update(f"no matching event has the field {one}{operator}{prefix}" for one in in_code)
+    return [warning for warning in warnings if warning.removesuffix(" under this name") not in expected]
+
+
+def _other_spellings(query: object, name: str) -> list[str]:
+    """The stored names, and those that pydantic's `populate_by_name` reads too."""
+    stored = stored_names(query, name)
+    paths = ((cls, one.split(".")) for cls in _classes_of(query) for one in stored)
+    also_read = {path for cls, keys in paths for path in _followed(cls, keys, _as_stored, _as_also_read)}
+    return sorted({*stored, *also_read} - {name})
+
+
+def _classes_of(query: object) -> list[type]:
+    return [codec.cls for codec in query._codecs.values()] if isinstance(query, Selection) else []
+
+
+def _as_also_read(field: Field) -> list[str]:
+    return _in_code(field) if field.takes_own_name else _as_stored(field)
 
 
 def _in_code(field: Field) -> list[str]:
@@ -55,8 +88,9 @@ def _followed(
 ) -> set[str]:
     """Spells a path the other way. It is empty if `hint` lacks the first key; unknown keys further down stay."""
     paths: set[str] = set()
-    for field in fields_within(hint):
-        if source(field) == keys[:1]:
-            rests = _followed(field.hint, keys[1:], source, target) if keys[1:] else set()
-            paths.update(".".join([*target(field), *rest]) for rest in [[one] for one in rests] or [keys[1:]])
+    for field, inner in parts_within(hint):
+        if field is None or source(field) == keys[:1]:
+            first = keys[:1] if field is None else target(field)
+            rests = _followed(inner, keys[1:], source, target) if keys[1:] else set()
+            paths.update(".".join([*first, *rest]) for rest in [[one] for one in rests] or [keys[1:]])
     return paths
