@@ -207,13 +207,18 @@ fn compare(
     Ok(kinds)
 }
 
-/// For strings, numbers, booleans, objects and arrays, whether a `type` among `keywords` names them. Without one, all count.
-fn json_types(keywords: &[&Keyword]) -> [bool; 5] {
+/// What any `type` among `keywords` names, if there is one.
+pub(crate) fn named_types(keywords: &[&Keyword]) -> Option<Types> {
     let named = keywords.iter().filter_map(|keyword| match keyword {
         Keyword::Type(types) => Some(*types),
         _ => None,
     });
-    let named = named.reduce(Types::with);
+    named.reduce(Types::with)
+}
+
+/// For strings, numbers, booleans, objects and arrays, whether a `type` among `keywords` names them. Without one, all count.
+fn json_types(keywords: &[&Keyword]) -> [bool; 5] {
+    let named = named_types(keywords);
     let has = |wanted: Types| named.is_none_or(|named| named.has(wanted));
     [
         has(Types::STRING),

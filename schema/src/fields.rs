@@ -136,14 +136,14 @@ impl<'a> Fields<'a, '_> {
             _ => return Ok(None),
         };
         for (step, child) in children {
-            let (own, former) = self.inner(self.fitted, &keywords, step)?;
+            let (own, former) = subschemas_at(self.fitted, &keywords, step, self.budget)?;
             let former = former.into_iter().filter(|_| self.is_strict);
             let mut claims =
                 Vec::from_iter(former.map(|id| Claim { schema: self.fitted, id, is_later: false }));
             for (claim, theirs) in
                 others.iter().filter(|(claim, _)| claim.is_later || own.is_empty() || is_container(child))
             {
-                let (current, former) = self.inner(claim.schema, theirs, step)?;
+                let (current, former) = subschemas_at(claim.schema, theirs, step, self.budget)?;
                 claims.extend(current.into_iter().chain(former).map(|id| Claim { id, ..*claim }));
             }
             // Most fields are the same in all releases.
@@ -176,39 +176,38 @@ impl<'a> Fields<'a, '_> {
         }
         Ok(None)
     }
+}
 
-    /// The subschemas for a member or an item, and those of which its key is a former name.
-    fn inner(
-        &mut self,
-        schema: &Schema,
-        keywords: &[&Keyword],
-        step: Step<'_>,
-    ) -> Result<(Vec<Id>, Vec<Id>), OverBudget> {
-        let (mut current, mut former) = (Vec::new(), Vec::new());
-        for keyword in keywords {
-            match (keyword, step) {
-                (Keyword::Items { prefix, rest }, Step::Index(index)) => {
-                    current.extend(prefix.get(index).or(rest.as_ref()))
-                }
-                (Keyword::Properties(object), Step::Key(key)) => match find(&object.named, key) {
-                    Some(at) => current.push(object.named[at].1),
-                    None => {
-                        former.extend(object.formerly(key).map(|(_, id)| id));
-                        let before = current.len();
-                        for (pattern, id) in &object.patterns {
-                            current.extend(pattern.matches(key, self.budget)?.then_some(id));
-                        }
-                        let describes = |id: &Id| !schema.nodes[*id].is_empty() && !schema.is_never(*id);
-                        current
-                            .extend(object.additional.filter(describes).filter(|_| current.len() == before));
-                    }
-                },
-                _ => {}
+/// The subschemas for a member or an item, and those of which its key is a former name.
+pub(crate) fn subschemas_at(
+    schema: &Schema,
+    keywords: &[&Keyword],
+    step: Step<'_>,
+    budget: &mut Budget,
+) -> Result<(Vec<Id>, Vec<Id>), OverBudget> {
+    let (mut current, mut former) = (Vec::new(), Vec::new());
+    for keyword in keywords {
+        match (keyword, step) {
+            (Keyword::Items { prefix, rest }, Step::Index(index)) => {
+                current.extend(prefix.get(index).or(rest.as_ref()))
             }
+            (Keyword::Properties(object), Step::Key(key)) => match find(&object.named, key) {
+                Some(at) => current.push(object.named[at].1),
+                None => {
+                    former.extend(object.formerly(key).map(|(_, id)| id));
+                    let before = current.len();
+                    for (pattern, id) in &object.patterns {
+                        current.extend(pattern.matches(key, budget)?.then_some(id));
+                    }
+                    let describes = |id: &Id| !schema.nodes[*id].is_empty() && !schema.is_never(*id);
+                    current.extend(object.additional.filter(describes).filter(|_| current.len() == before));
+                }
+            },
+            _ => {}
         }
-        self.budget.spend(1 + keywords.len() / 4 + former.len())?;
-        Ok((current, former))
     }
+    budget.spend(1 + keywords.len() / 4 + former.len())?;
+    Ok((current, former))
 }
 
 fn is_container(value: &Json<'_>) -> bool {

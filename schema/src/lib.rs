@@ -2,6 +2,7 @@
 //!
 //! **Invariant**: nothing here opens a file or a connection, recursion is bounded, and every check ends with its [`Budget`].
 
+mod binding;
 mod budget;
 mod compile;
 mod dialect;

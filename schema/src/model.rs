@@ -31,6 +31,8 @@ pub(crate) struct Schema {
     pub(crate) nullable: Vec<Id>,
     pub(crate) event_type: String,
     pub(crate) is_accepted: bool,
+    /// Its number, if it is binding.
+    pub(crate) binding: Option<u32>,
 }
 
 impl Schema {

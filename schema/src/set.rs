@@ -8,6 +8,7 @@ use std::{
 use tidemark_proto::names::CONTEXT_ATTRIBUTES;
 
 use crate::{
+    binding,
     budget::{Budget, OverBudget},
     compile::{InvalidSchema, compile},
     disagreements::{self, Disagreements},
@@ -40,6 +41,30 @@ pub(crate) struct EventType {
     accepted: Vec<Arc<Schema>>,
     /// Also the retired ones, and those of which it is a former name.
     pub(crate) all: Vec<Arc<Schema>>,
+}
+
+impl EventType {
+    /// Why the readers of a binding schema could not decode `data`, which fits `fitted`.
+    fn binding_objection(
+        &self,
+        fitted: &Arc<Schema>,
+        data: &Json<'_>,
+        budget: &mut Budget,
+    ) -> Result<Option<String>, OverBudget> {
+        // Data can fit a schema although it has a wrong value under a former name.
+        for other in
+            self.accepted.iter().filter(|other| !Arc::ptr_eq(other, fitted) || other.has_former_fields)
+        {
+            let Some(number) = other.binding else { continue };
+            if let Some(misfit) = binding::objection(other, fitted, data, budget)? {
+                return Ok(Some(format!(
+                    "{misfit} in schema {number}, whose readers must be able to decode every new event. \
+                     If no running release has that schema, retire it with `tidemark type retire`"
+                )));
+            }
+        }
+        Ok(None)
+    }
 }
 
 /// The parts of an event that schemas describe.
@@ -87,10 +112,28 @@ impl Schemas {
     /// # Errors
     /// It is invalid, reaches outside itself, or exceeds a limit.
     pub fn add(&mut self, event_type: &str, text: &str, is_accepted: bool) -> Result<(), InvalidSchema> {
+        self.insert(event_type, text, is_accepted, None)
+    }
+
+    /// Adds an accepted schema that is binding: strict schemas refuse the values that it rules out, whichever schema an event fits.
+    ///
+    /// # Errors
+    /// As [`add`](Self::add).
+    pub fn add_binding(&mut self, event_type: &str, text: &str, number: u32) -> Result<(), InvalidSchema> {
+        self.insert(event_type, text, true, Some(number))
+    }
+
+    fn insert(
+        &mut self,
+        event_type: &str,
+        text: &str,
+        is_accepted: bool,
+        binding: Option<u32>,
+    ) -> Result<(), InvalidSchema> {
         // An earlier release may have stored our later keywords as annotations. `declared_form` checks them in new schemas.
         let schema = compile(text, &mut self.patterns, self.is_legacy, None)
             .or_else(|why| compile(text, &mut self.patterns, true, None).map_err(|_| why))?;
-        let schema = Arc::new(Schema { event_type: event_type.to_owned(), is_accepted, ..schema });
+        let schema = Arc::new(Schema { event_type: event_type.to_owned(), is_accepted, binding, ..schema });
         if schema.has_former_fields || !schema.former_types.is_empty() {
             self.renamed.extend(schema.former_types.iter().chain([&schema.event_type]).cloned());
         }
@@ -208,6 +251,11 @@ impl Schemas {
                     objection.get_or_insert(misfit.to_string());
                     continue;
                 }
+            }
+            if self.is_strict
+                && let Some(why) = known.binding_objection(schema, &value, budget)?
+            {
+                return Ok(Verdict::Misfit(why));
             }
             unknown.into_iter().for_each(|unknown| unknown.append(&mut names));
             return Ok(Verdict::Fits);

@@ -313,7 +313,7 @@ fn mark(evaluated: &mut [bool], index: usize) {
     }
 }
 
-fn violated(keyword: &Keyword) -> Box<Misfit<'_>> {
+pub(crate) fn violated(keyword: &Keyword) -> Box<Misfit<'_>> {
     let rule = if let Keyword::Type(types) = keyword { Rule::Type(*types) } else { Rule::Keyword(keyword) };
     Box::new(Misfit { rule, path: Vec::new(), count: 1 })
 }

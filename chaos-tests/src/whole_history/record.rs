@@ -170,6 +170,8 @@ pub(super) enum Slip {
     ShortTime,
     /// A field that only the newer schema describes has another JSON type.
     MistypedNewField,
+    /// A time is null, which only the newer schema allows.
+    NullTime,
 }
 
 #[derive(Clone, Debug)]

@@ -1,5 +1,6 @@
 //! What a boundary contains, on real nodes.
 
+mod binding;
 mod disclosure;
 mod renames;
 mod schemas;

@@ -94,3 +94,94 @@ fn a_declaration_finds_each_field_on_which_schemas_disagree() {
         }
     }
 }
+
+/// Why an event with this value in `f` is refused, where the schemas marked `true` are binding.
+fn objection(fields: &[(Value, bool)], value: &Value) -> String {
+    let mut schemas = Schemas::strict();
+    for ((field, is_binding), number) in fields.iter().zip(1..) {
+        let text = json!({"properties": {"f": field, "same": {"type": "string"}}}).to_string();
+        if *is_binding { schemas.add_binding("T", &text, number) } else { schemas.add("T", &text, true) }
+            .unwrap();
+    }
+    match schemas.validate("T", "", json!({"f": value, "same": "a"}).to_string().as_bytes()) {
+        Verdict::Misfit(why) => why.split(" in schema").next().unwrap().to_owned(),
+        _ => String::new(),
+    }
+}
+
+#[test]
+fn a_binding_schema_refuses_what_its_readers_cannot_decode() {
+    let text = json!({"type": "string"});
+    let speed = json!({"enum": ["standard", "express"]});
+    let object = |fields: Value| json!({"type": "object", "properties": fields});
+    let list = |item: &Value| json!({"type": "array", "items": item});
+    let time =
+        |pattern| json!({"type": "string", "x-stored-as": {"format": "date-time", "pattern": pattern}});
+    let tagged = |tag: &str, x: &Value| object(json!({"kind": {"const": tag}, "x": x}));
+    let untagged = object(json!({"kind": {"const": "b"}}));
+    for (wide, narrow, value, why) in [
+        (text.clone(), speed.clone(), json!("overnight"), "/f is not a value of its enum"),
+        (text.clone(), json!({"anyOf": [speed, {"type": "null"}]}), json!("express"), ""),
+        (json!({"type": ["array", "null"]}), list(&text), json!(null), "/f is not an array"),
+        (list(&text), list(&speed), json!(["express", "x"]), "/f/1 is not a value of its enum"),
+        (json!({"type": "number"}), json!({"type": "integer"}), json!(1.5), "/f is not an integer"),
+        (
+            json!({"type": "integer"}),
+            json!({"x-stored-as": {"maximum": 9}}),
+            json!(10),
+            "/f violates maximum 9",
+        ),
+        (
+            time("Z$"),
+            time("000Z$"),
+            json!("2031-03-02T10:00:00.000000001Z"),
+            "/f does not match the pattern 000Z$",
+        ),
+        (
+            object(json!({"old": text})),
+            object(json!({"new": {"enum": ["a", "b"], "x-formerly": ["old"]}})),
+            json!({"old": "x"}),
+            "/f/old is not a value of its enum",
+        ),
+        (
+            json!({"type": "object"}),
+            json!({"type": "object", "x-stored-as": {"propertyNames": speed}}),
+            json!({"express": 1, "x": 1}),
+            "/f has a key that violates propertyNames",
+        ),
+        (
+            object(json!({"a": text})),
+            json!({"properties": {"a": text}, "required": ["a"]}),
+            json!({}),
+            "/f/a is required",
+        ),
+        // Another JSON type, a new required field and a further field are left to upcasts and defaults.
+        (text.clone(), json!({"type": "integer"}), json!("a"), ""),
+        (object(json!({})), json!({"properties": {"a": text}, "required": ["a"]}), json!({}), ""),
+        (
+            object(json!({"a": text})),
+            json!({"properties": {}, "additionalProperties": false}),
+            json!({"a": "a"}),
+            "",
+        ),
+        // The `x` of one alternative says nothing about that of another.
+        (
+            tagged("b", &text),
+            json!({"anyOf": [tagged("a", &speed), untagged]}),
+            json!({"kind": "b", "x": "x"}),
+            "",
+        ),
+    ] {
+        let mut fields = [(wide, false), (narrow, true)];
+        assert_eq!(objection(&fields, &value), why, "narrowed: {fields:?}");
+        fields.reverse();
+        assert_eq!(objection(&fields, &value), why, "widened: {fields:?}");
+        fields[0].1 = false;
+        fields[1].1 = true;
+        assert_eq!(
+            objection(&fields, &value),
+            "",
+            "an earlier declaration does not begin to bind: {fields:?}"
+        );
+    }
+}

@@ -76,7 +76,11 @@ pub(crate) fn compile(row: &SchemasRow, is_legacy: bool) -> Result<Schemas, ApiE
         _ => Schemas::default(),
     };
     for known in row.schemas.iter().filter(|known| !known.withdrawn) {
-        let added = schemas.add(&known.event_type, &known.schema, !known.retired);
+        let added = if known.binding && !known.retired {
+            schemas.add_binding(&known.event_type, &known.schema, known.number)
+        } else {
+            schemas.add(&known.event_type, &known.schema, !known.retired)
+        };
         added.map_err(|why| wording::invalid_schema(&known.event_type, &why))?;
     }
     Ok(schemas)

@@ -148,8 +148,8 @@ pub(crate) fn disagreements(
             _ => "the JSON type",
         });
         format!(
-            "the schemas of {event_type} in {boundary} disagree about {} in {field:.256}, so one release may append what another \
-             cannot decode: let their types agree, or retire the schemas that no running release has",
+            "the schemas of {event_type} in {boundary} disagree about {} in {field:.256}, so an append of one release may be \
+             refused, or be unreadable for another: let their types agree, or retire the schemas that no running release has",
             Vec::from_iter(words).join(" and ")
         )
     })

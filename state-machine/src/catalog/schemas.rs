@@ -115,6 +115,7 @@ impl SchemaChange {
                         schema: schema.clone(),
                         retired: false,
                         withdrawn: false,
+                        binding: false,
                     })
                 }));
                 row.schemas.extend(new);
@@ -164,7 +165,13 @@ impl SchemaEvent {
             // An earlier release imports the mark unseen, and loses it here.
             row.schemas.iter_mut().for_each(|schema| schema.withdrawn = false);
         }
-        let row = self.change.applied_to(row).ok();
+        let declared_before = row.schemas.len();
+        let mut row = self.change.applied_to(row).ok();
+        let can_bind = state.cache.feature_level >= crate::command::FEATURE_LEVEL_BINDING_SCHEMAS;
+        for (place, schema) in row.iter_mut().flat_map(|row| row.schemas.iter_mut().enumerate()) {
+            // Below that level, a member of an earlier release drops the mark here, and all replicas must agree.
+            schema.binding = can_bind && (schema.binding || place >= declared_before);
+        }
         let known = state.boundary(hash)?;
         let known = known.filter(|known| {
             (known.state, known.incarnation.get()) == (BoundaryState::Active, self.incarnation)

@@ -53,14 +53,14 @@ impl ImportRows {
         let has_failure = |(key, value): &(Bytes, Bytes)| {
             key.first() == Some(&tables::POSITIONS) && crate::positions::has_failure(key, value)
         };
-        let has_withdrawn = |(key, value): &(Bytes, Bytes)| {
-            key.first() == Some(&tables::SCHEMAS)
-                && crate::catalog::schemas::imported(value)
-                    .is_some_and(|row| row.schemas.iter().any(|one| one.withdrawn))
-        };
-        if self.rows.iter().any(|(key, value)| consumer_group::has_loss(key, value)) {
+        let schemas = self.rows.iter().filter(|(key, _)| key.first() == Some(&tables::SCHEMAS));
+        let schemas = schemas.filter_map(|(_, value)| crate::catalog::schemas::imported(value));
+        let schemas = Vec::from_iter(schemas.flat_map(|row| row.schemas));
+        if schemas.iter().any(|schema| schema.binding) {
+            super::FEATURE_LEVEL_BINDING_SCHEMAS
+        } else if self.rows.iter().any(|(key, value)| consumer_group::has_loss(key, value)) {
             super::FEATURE_LEVEL_FAILOVER
-        } else if self.rows.iter().any(has_withdrawn) {
+        } else if schemas.iter().any(|schema| schema.withdrawn) {
             super::FEATURE_LEVEL_RENAMES
         } else if self.rows.iter().any(|(key, _)| key.first() == Some(&tables::SCHEMAS)) {
             super::FEATURE_LEVEL_SCHEMAS

@@ -132,8 +132,11 @@ pub const FEATURE_LEVEL_ALIASES: u32 = 28;
 /// Databases may use zstd, bases share their parts, and a scrub can be a full one.
 pub const FEATURE_LEVEL_LARGE_STORES: u32 = tidemark_storage::tables::ZSTD_FEATURE_LEVEL;
 
+/// A newly declared schema is binding.
+pub const FEATURE_LEVEL_BINDING_SCHEMAS: u32 = 30;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_LARGE_STORES;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_BINDING_SCHEMAS;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -67,6 +67,7 @@ impl<S: Site> Shop<'_, S> {
             (Kind::Booked, Slip::MisspeltAttribute),
             (Kind::Booked, Slip::ShortTime),
             (Kind::Booked, Slip::MistypedNewField),
+            (Kind::Booked, Slip::NullTime),
         ]);
         let (customer, item) = (self.one_of(&self.customers), self.next_number());
         for _ in (0..2).filter(|_| self.setup.mode == SchemaMode::Strict) {
@@ -226,7 +227,7 @@ impl<S: Site> Shop<'_, S> {
                 vec![format!("invoice={item} and {}={item}", self.names.order.stored(event.release))]
             }
             (Some(Slip::MistypedNewField), _) => vec![format!("{own} and desk={item}")],
-            (Some(Slip::ShortTime), _) => vec![by_time],
+            (Some(Slip::ShortTime | Slip::NullTime), _) => vec![by_time],
             (None, Kind::Booked) if self.chance(0.5) => vec![by_time],
             (_, Kind::Booked) => vec![format!("seat={item}")],
             (_, Kind::Payment) => vec![self.payments(event)],
@@ -262,6 +263,8 @@ impl<S: Site> Shop<'_, S> {
                     start_time(event, if slip == Some(Slip::ShortTime) { "" } else { ".000000000" }).into();
                 if slip == Some(Slip::MistypedNewField) {
                     data["desk"] = event.item.into();
+                } else if slip == Some(Slip::NullTime) {
+                    data["starts"] = serde_json::Value::Null;
                 }
             }
             Kind::Registered | Kind::Reminder => {}

@@ -85,6 +85,7 @@ impl Names {
                     json!({"type": "string", "x-stored-as": {"format": "date-time"}});
                 if release != Release::Old {
                     schema["properties"]["desk"] = text();
+                    schema["properties"]["starts"]["type"] = json!(["string", "null"]);
                 }
             }
             Kind::Registered | Kind::Reminder => {}

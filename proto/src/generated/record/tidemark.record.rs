@@ -1935,6 +1935,9 @@ pub struct SchemaRow {
     /// It is retired, and its names count no more. Feature level 24.
     #[prost(bool, tag = "5")]
     pub withdrawn: bool,
+    /// It was declared at feature level 30 or later, so a strict boundary refuses the values that it rules out.
+    #[prost(bool, tag = "6")]
+    pub binding: bool,
 }
 /// The writer's report, or any member's request for one.
 #[derive(Clone, PartialEq, ::prost::Message)]
