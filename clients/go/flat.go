@@ -57,7 +57,7 @@ func (s *shape) isFlat() bool {
 
 func setFlat(field reflect.Value, value gjson.Result) bool {
 	switch {
-	case value.Type == gjson.Null:
+	case value.Type == gjson.Null, value.Type == gjson.JSON && strings.Contains(value.Raw, "null"):
 		return false
 	case field.Kind() == reflect.String && value.Type == gjson.String && !strings.Contains(value.Raw, `\`):
 		// Otherwise the field would keep all the data in memory.

@@ -58,8 +58,8 @@ func (c *Client) declare(ctx context.Context, boundary string, events []DomainEv
 	return response.GetSchemas(), err
 }
 
-// Check reports the stored events that lack a field which the model compares, or have it in another JSON type. The node
-// may have to read the whole boundary, so call it before a deployment and not at every start.
+// Check reports the stored events that lack a field which the model compares, or have it in another JSON type, and those
+// that cannot be decoded. It reads all events of the model's types, so call it before a deployment and not at every start.
 func (m Model[S]) Check(ctx context.Context, client *Client, boundary string) ([]*v1.QueryFinding, error) {
 	query, err := m.Query().Proto()
 	if err != nil {
@@ -74,8 +74,12 @@ func (m Model[S]) Check(ctx context.Context, client *Client, boundary string) ([
 	}
 	for {
 		response, err := v1.NewEventTypesClient(client.Conn()).CheckQuery(ctx, request)
-		if err != nil || response.Complete {
-			return response.GetFindings(), err
+		if err != nil {
+			return nil, err
+		}
+		if response.Complete {
+			more, err := client.undecodable(ctx, boundary, types)
+			return append(response.Findings, more...), err
 		}
 		request.UntilPosition = response.UntilPosition
 	}

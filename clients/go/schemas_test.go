@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,7 +54,8 @@ func TestTheSharedSchemas(t *testing.T) {
 	events := tidemark.Select(earned{}).Where("account", "c").Where("amount", 1).Where("currency", "EUR").Where("note", "x")
 	var messages []string
 	for _, finding := range testkit.Must(events.Latest().Check(t.Context(), f.Client, f.Boundary)) {
-		messages = append(messages, finding.Message)
+		firstSentence, _, _ := strings.Cut(finding.Message, ". ")
+		messages = append(messages, firstSentence)
 	}
 	testkit.Equal(t, messages, vectors.Findings)
 

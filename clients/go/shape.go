@@ -221,17 +221,47 @@ func (s *shape) moveFormerFields(value any) (hasChanged bool, err error) {
 	return hasChanged, err
 }
 
-// checkRequired finds the missing fields that encoding/json would silently leave at their zero value.
+// checkRequired finds the missing fields and the nulls that encoding/json would silently leave at their zero value.
 func checkRequired(s *shape, value any) (any, error) {
 	object, _ := value.(map[string]any)
 	for _, field := range s.fields {
-		// A type with its own encoding may write null.
 		inner, isPresent := object[field.name]
-		if object != nil && field.isRequired && (!isPresent || inner == nil && field.shape.kind != opaqueShape) {
+		if object != nil && field.isRequired && (!isPresent || inner == nil && !readsNull(field.shape.goType)) {
 			return nil, fmt.Errorf("the field %s is missing (a pointer or omitzero makes it optional)", field.name)
 		}
 	}
+	if s.elem != nil && hasNullElement(value) && !readsNull(s.goType.Elem()) {
+		return nil, fmt.Errorf("an element is null, which a %v cannot hold (a pointer can)", s.goType.Elem())
+	}
 	return value, nil
+}
+
+func hasNullElement(collection any) bool {
+	object, _ := collection.(map[string]any)
+	for _, element := range object {
+		if element == nil {
+			return true
+		}
+	}
+	list, _ := collection.([]any)
+	return slices.Contains(list, nil)
+}
+
+// readsNull reports whether null is a value of the type. Otherwise encoding/json passes it by, and so do most decoders.
+func readsNull(t reflect.Type) bool {
+	if mayBeNil(t) {
+		return true
+	}
+	if shapeOf(t).kind != opaqueShape {
+		return false
+	}
+	read := reflect.New(t)
+	if unmarshalJSON([]byte("null"), read.Interface()) != nil || !read.Elem().IsZero() {
+		// Its decoder has an error or a value for null.
+		return true
+	}
+	written, err := toJSON(read.Interface())
+	return err == nil && written == nil
 }
 
 // storedForm returns a time or a float in the form that all clients write (ADR 038), and any other value unchanged.

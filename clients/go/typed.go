@@ -2,6 +2,7 @@ package tidemark
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -160,8 +161,28 @@ func unmarshalTyped(t reflect.Type, object map[string]any, data []byte) (any, er
 		}
 	}
 	target := reflect.New(t)
-	err = unmarshalJSON(data, target.Interface())
+	if err = unmarshalJSON(data, target.Interface()); err != nil {
+		err = withField(err, s, object)
+	}
 	return target.Elem().Interface(), err
+}
+
+// withField names the field whose own decoder has failed. encoding/json names a field only in its own errors.
+func withField(failure error, s *shape, object map[string]any) error {
+	_, named := s.walk(object, func(inner *shape, value any) (any, error) {
+		if inner == s || inner.elem != nil || len(inner.fields) > 0 {
+			return value, nil
+		}
+		data, err := marshalJSON(value)
+		if err == nil {
+			err = unmarshalJSON(data, reflect.New(inner.goType).Interface())
+		}
+		if err != nil && err.Error() == failure.Error() {
+			return nil, failure
+		}
+		return value, nil
+	})
+	return cmp.Or(named, failure)
 }
 
 func unmarshalObject(data []byte) (map[string]any, error) {

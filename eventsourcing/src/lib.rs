@@ -36,7 +36,7 @@ pub use model::{Command, CommandError, Model, Models};
 pub use projection::{Batch, Projection, ProjectionError, ReadModel};
 pub use reaction::react;
 pub use selection::Selection;
-pub use values::{Exact, Timestamp};
+pub use values::{Base64, Exact, Timespan, Timestamp};
 
 /// An error of the application.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

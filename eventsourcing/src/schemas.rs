@@ -3,16 +3,17 @@
 //! The enum derives [`JsonSchema`]. A field with a serializer of its own names the stored type with `#[schemars(with = "…")]`.
 
 mod forms;
+mod undecodable;
 
 use std::borrow::Cow;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, generate::SchemaSettings, json_schema};
 use serde_json::{Map, Value, json};
-use tidemark_client::{ApiError, Client, Error, v1};
+use tidemark_client::{ApiError, Client, Error, tag, v1};
 
 use self::forms::STORED_AS;
 use crate::{
-    DomainEvent, Exact, Timestamp,
+    Base64, DomainEvent, Exact, Timespan, Timestamp,
     names::{Expected, expected},
     selection::sample::Codec,
     variants::REPRESENTATION,
@@ -76,7 +77,7 @@ async fn send(
 }
 
 /// Reports the stored events that lack a field which the queries of models compare, or have it in another JSON type than `E`.
-/// The node may have to read the whole boundary.
+/// It also reports those that `E` cannot decode, and reads all events of its types for that.
 ///
 /// # Errors
 /// As [`Client::check_query`].
@@ -97,6 +98,11 @@ pub async fn check<E: DomainEvent + JsonSchema>(
         found.retain(|finding| !findings.contains(finding));
         findings.extend(found);
     }
+    let current = schemas.iter().map(|schema| &*schema.event_type);
+    let former = E::RENAMED.iter().map(|(former, _)| *former);
+    findings.extend(
+        undecodable::find::<E>(client, boundary, tag("@type").is_in(current.chain(former)).into()).await?,
+    );
     Ok(findings)
 }
 
@@ -220,5 +226,26 @@ impl JsonSchema for Timestamp {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({"type": "string", "format": "date-time", "x-stored-as": {"format": "date-time"}})
+    }
+}
+
+impl JsonSchema for Timespan {
+    fn schema_name() -> Cow<'static, str> {
+        "Timespan".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({"type": "integer", "x-stored-as": {"format": "integer", "minimum": 0, "maximum": i64::MAX}})
+    }
+}
+
+impl JsonSchema for Base64 {
+    fn schema_name() -> Cow<'static, str> {
+        "Base64".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        let pattern = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$";
+        json_schema!({"type": "string", "x-stored-as": {"pattern": pattern}})
     }
 }

@@ -116,14 +116,18 @@ pub(crate) fn decode<E: DeserializeOwned>(variant: &str, data: &[u8]) -> Result<
         Ok(event) => return Ok(event),
         Err(error) => error,
     };
-    let Some(mut data) = Json::parse(data) else { return Err(error) };
-    while drop_aliases::<E>(variant, &[], &mut data, quoted_after("duplicate field", &error.to_string())) {
-        match variants::from_json(variant, data.to_string().as_bytes()) {
+    let mut failed = data.to_vec();
+    let mut parsed = Json::parse(data);
+    while let Some(data) = &mut parsed
+        && drop_aliases::<E>(variant, &[], data, quoted_after("duplicate field", &error.to_string()))
+    {
+        failed = data.to_string().into_bytes();
+        match variants::from_json(variant, &failed) {
             Ok(event) => return Ok(event),
             Err(next) => error = next,
         }
     }
-    Err(error)
+    Err(variants::with_field::<E>(error, variant, &failed))
 }
 
 /// Only serde's error tells which name of a field is the `current` one. Returns whether anything was dropped.

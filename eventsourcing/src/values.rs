@@ -1,7 +1,12 @@
-//! Decimals and times in the forms that queries compare correctly, and that the other clients use.
+//! Decimals, times, durations and bytes in the forms that queries compare correctly, and that the other clients use.
 
-use std::{fmt, str::FromStr, time::SystemTime};
+use std::{
+    fmt,
+    str::FromStr,
+    time::{Duration, SystemTime},
+};
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::value::RawValue;
 use time::{OffsetDateTime, UtcOffset, format_description::well_known::Rfc3339};
@@ -113,5 +118,45 @@ impl Serialize for Timestamp {
 impl<'de> Deserialize<'de> for Timestamp {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
+    }
+}
+
+/// A duration that is stored as a whole number of nanoseconds, as Go stores a `time.Duration`. It may have up to 292 years.
+///
+/// serde stores a plain [`Duration`] as an object, which no other client reads. Compare a field with `with_value`, or with nanoseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Timespan(pub Duration);
+
+impl Serialize for Timespan {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let nanoseconds = i64::try_from(self.0.as_nanos());
+        nanoseconds
+            .map_err(|_| ser::Error::custom("a Timespan may have up to 292 years"))?
+            .serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Timespan {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let nanoseconds = u64::try_from(i64::deserialize(deserializer)?);
+        Ok(Self(Duration::from_nanos(
+            nanoseconds.map_err(|_| de::Error::custom("a Timespan cannot be negative"))?,
+        )))
+    }
+}
+
+/// Bytes that are stored as a string of base64, as the other clients store them. serde stores a plain `Vec<u8>` as a list of numbers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Base64(pub Vec<u8>);
+
+impl Serialize for Base64 {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&STANDARD.encode(&self.0))
+    }
+}
+
+impl<'de> Deserialize<'de> for Base64 {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        STANDARD.decode(String::deserialize(deserializer)?).map(Self).map_err(de::Error::custom)
     }
 }

@@ -17,6 +17,16 @@ pub(crate) fn from_json<E: DeserializeOwned>(name: &str, data: &[u8]) -> Result<
     json.end().map(|()| event)
 }
 
+/// Puts the field before an error of [`from_json`]. Tracking the path costs time, so the data is read again for it.
+pub(crate) fn with_field<E: DeserializeOwned>(error: Error, name: &str, data: &[u8]) -> Error {
+    let mut json = serde_json::Deserializer::from_slice(data);
+    let mut track = serde_path_to_error::Track::new();
+    let data = serde_path_to_error::Deserializer::new(&mut json, &mut track);
+    let has_failed = E::deserialize(Variant { name, data }).is_err();
+    let path = track.path();
+    if has_failed && path.iter().next().is_some() { Error::custom(format!("{path}: {error}")) } else { error }
+}
+
 pub(crate) struct Variant<'n, D> {
     pub(crate) name: &'n str,
     pub(crate) data: D,

@@ -7,7 +7,7 @@
     <version>0.1.0</version>
   </parent>
   <artifactId>tidemark-conformance</artifactId>
-  <description>The driver, the projector and the bench. Its class path has the newest libraries, and also runs the tests.</description>
+  <description>The driver, the projector, the exchanger and the bench. Its class path has the newest libraries, and also runs the tests.</description>
 
   <dependencyManagement>
     <dependencies>

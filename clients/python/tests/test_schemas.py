@@ -46,9 +46,8 @@ def test_the_shared_schemas(tidemark, typed_vectors, cls):
     client, boundary, vectors = tidemark.client, tidemark.boundary, typed_vectors["schemas"]
     client.save(boundary, [NewEvent("Earned", data) for data in vectors["stored"]])
     events = select(cls).where(lambda e: (e.account == "c") & (e.amount == 1) & (e.currency == "EUR") & (e.note == "x"))
-    assert [finding.message for finding in client.check(boundary, events.latest().map(bool), events)] == vectors[
-        "findings"
-    ]
+    findings = client.check(boundary, events.latest().map(bool), events)
+    assert [finding.message.split(". ")[0] for finding in findings] == vectors["findings"]
 
     tidemark.strict(cls, attributes=["tenant"])
     assert [(one.number, one.is_new) for one in client.declare(boundary, cls, attributes=["tenant"])] == [(1, False)]
@@ -157,9 +156,14 @@ def test_an_older_schema_excuses_neither_a_new_field_nor_its_former_name(tidemar
             tidemark.given(NewEvent("Booked", {"room": "a", name: 978}))
 
 
-def test_a_later_release_may_widen_a_field(tidemark):
+def test_a_field_is_widened_once_its_narrow_schema_is_retired(tidemark):
     first, second = (make_dataclass("Booked", [("guests", hint)]) for hint in (int, Decimal))
-    tidemark.strict(first).strict(second).given(first(1), second(Decimal("1.5")))
+    tidemark.strict(first).strict(second).given(first(1), second(Decimal(2)))
+    with pytest.raises(ApiError, match="/guests is not an integer in schema 1"):
+        tidemark.given(second(Decimal("1.5")))
+    request = v1.RetireSchemaRequest(boundary=tidemark.boundary, event_type="Booked", number=1)
+    tidemark.client.call("EventTypes.RetireSchema", request)
+    tidemark.given(second(Decimal("1.5")))
 
 
 def test_selections_of_types_that_differ_pass(tidemark):

@@ -253,7 +253,7 @@ class Misc(pydantic.BaseModel):
         (lambda e: ~(e.name == "a") | ~(e.n != 1), ~tag("name").eq("a") | ~(~tag("n")).eq(1)),
         (lambda e: e.id == UUID(int=1), tag("id").eq(UUID(int=1))),
         (lambda e: e.id == str(UUID(int=1)), tag("id").eq(UUID(int=1))),
-        (lambda e: e.at == NOON, tag("at").eq(NOON)),
+        (lambda e: e.at == NOON, tag("at").gte(NOON) & tag("at").lte("2026-01-31T12:00:00.000000999Z")),
         (lambda e: e.seen >= DAYS[0], tag("seen").gte(DAYS[0])),
         (lambda e: e.seen < NOON, tag("seen").lt(NOON)),
         (lambda e: e.born.startswith("2026-"), tag("born").starts_with("2026-")),
@@ -351,3 +351,36 @@ def test_another_json_type_is_warned_of_once(caplog, kind):
             continue
     [message] = caplog.messages
     assert "JSON type text in n, but its class declares number" in message
+
+
+@dataclass
+class Visited:
+    times: list[datetime]
+
+
+@stored_as("Visited")
+class VisitedModel(pydantic.BaseModel):
+    times: list[datetime]
+
+
+@pytest.mark.parametrize("cls", [Visited, VisitedModel])
+def test_a_list_of_finer_times_is_compared_as_it_is_read(tidemark, cls):
+    client, boundary = tidemark.client, tidemark.boundary
+    ends = [
+        "11:59:59.999999499",
+        "11:59:59.999999500",
+        "12:00:00.000000499",
+        "12:00:00.000000999",
+        "12:00:00.000001000",
+    ]
+    lists = [[end] for end in ends] + [[ends[0], ends[-1]]]
+    client.save(boundary, [NewEvent("Visited", {"times": [f"2026-01-31T{end}Z" for end in one]}) for one in lists])
+
+    def read(selection):
+        return client.state(boundary, selection.fold([], lambda found, event: [*found, event]))
+
+    everything = read(select(cls))
+    at_noon = [event for event in everything if NOON in event.times]
+    assert len(at_noon) == 2
+    assert read(select(cls).where(lambda e: e.times == NOON)) == at_noon
+    assert read(select(cls).where(lambda e: ~(e.times == NOON))) == [one for one in everything if one not in at_noon]

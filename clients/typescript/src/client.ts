@@ -237,8 +237,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Reports the stored events that lack a field which these models compare, or have it in another JSON type. The node
-   * may have to read the whole boundary, so call it before a deployment and not at every start.
+   * Reports the stored events that lack a field which these models compare, or have it in another JSON type, and those
+   * that cannot be decoded. It reads all events of their types, so call it before a deployment and not at every start.
    */
   async check(
     boundary: string,

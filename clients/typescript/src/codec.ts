@@ -6,11 +6,13 @@ import type { Event } from "./events.js";
 import { parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";
 import { listed, storedSchema } from "./json-schema.js";
-import { settleNulls } from "./nulls.js";
+import { LOSSES, placeOf } from "./losses.js";
+import { admitNulls, settleNulls } from "./nulls.js";
 import { pathOf } from "./probe.js";
 import { jsonSchemaAt, objectsOf } from "./schema-parts.js";
 import { hasValue, isObject, storedForm, storedKind, valuesAt } from "./stored.js";
 import { keysOf, type StoredField, storedFields } from "./stored-field.js";
+import { withField } from "./thrown.js";
 import type { Versions } from "./typed.js";
 
 /** The event types and fields that this process has warned of. */
@@ -30,6 +32,7 @@ export class Codec {
   /** Parents come before their fields. */
   readonly #renames: Rename[];
   readonly #fields = new Map<string, StoredField[]>();
+  #unreported = LOSSES;
 
   constructor(
     readonly type: string,
@@ -73,7 +76,30 @@ export class Codec {
     for (const path of compared) this.#checkKind(event, stored, path);
     const data = this.#renamed(this.#upcast ? this.#upcast(stored, event) : stored);
     if (text.includes("null")) settleNulls(this.schema, data);
-    return validate(this.schema, data);
+    const value = this.#validated(data);
+    const suspected = this.#unreported.find((loss) => loss.mayBeIn(text));
+    return suspected ? andThen(value, (read) => this.#reportLosses(event, data, read)) : value;
+  }
+
+  #validated(data: unknown): object | Promise<object> {
+    const explain = async (error: unknown) => Promise.reject(await withField(error, this.schema, data));
+    try {
+      const value = validate(this.schema, data);
+      return value instanceof Promise ? value.catch(explain) : value;
+    } catch (error) {
+      return explain(error);
+    }
+  }
+
+  /** Warns once of each kind of loss, and returns `read`. */
+  #reportLosses(event: Event, stored: unknown, read: object): object {
+    for (const loss of this.#unreported) {
+      const place = placeOf(loss, stored, read);
+      if (!place) continue;
+      console.warn(`tidemark: the ${event.type} at ${event.position} ${loss.describe(place.join(".") || "its data")}`);
+      this.#unreported = this.#unreported.filter((other) => other !== loss);
+    }
+    return read;
   }
 
   /** Throws if the upcast takes this new event for an old one, and so would change it for every reader. */
@@ -88,6 +114,11 @@ export class Codec {
     }
     if (changed.length > 0) throw new TypeError(`${refusal}: ${changed.join(", ")} would change`);
   };
+
+  /** The current one first. */
+  get storedTypes(): string[] {
+    return [this.storedType, ...this.#formerTypes];
+  }
 
   get hasUpcast(): boolean {
     return this.#upcast !== undefined;
@@ -135,11 +166,13 @@ export class Codec {
     return isListed || this.#renames.some((one) => (one.parent[0] ?? one.key) === key);
   }
 
-  /** Nothing if the validator has no Standard JSON Schema. */
-  schemaMessage(attributes: readonly string[]): { eventType: string; schema: string } | undefined {
+  /** Nothing if the validator has no Standard JSON Schema. Earlier releases have derived it without `admitsNull`. */
+  schemaMessage(attributes: readonly string[], admitsNull = true): { eventType: string; schema: string } | undefined {
     const root = jsonSchemaAt(this.schema, []);
     const names = { "x-formerly": listed(this.#formerTypes), "x-attributes": listed(attributes) };
-    return root && { eventType: this.storedType, schema: JSON.stringify({ ...storedSchema(root, this), ...names }) };
+    const derived = root && storedSchema(root, this);
+    if (derived && admitsNull) admitNulls(derived, this.schema, this.namesOf);
+    return derived && { eventType: this.storedType, schema: JSON.stringify({ ...derived, ...names }) };
   }
 
   readonly namesOf = (path: string, key: string): Rename["names"] =>

@@ -1,8 +1,10 @@
 // Reads the null that other languages store for a field without a value.
 
+import type { JsonSchema } from "./json-schema.js";
 import { Probe, syncOnly } from "./probe.js";
 import { choicesOf, type ObjectPart, type Schema } from "./schema-parts.js";
 import { isObject } from "./stored.js";
+import { STORED_AS } from "./stored-forms.js";
 
 /** What a schema makes of null. `missing`: it would refuse or coerce null, but lets the field be `undefined`. */
 type Verdict = "taken" | "missing" | "coerced" | "refused";
@@ -21,6 +23,39 @@ const verdicts = new WeakMap<Schema, Verdict>();
  */
 export function settleNulls(schema: Schema, data: unknown): void {
   settle([schema], data, []);
+}
+
+/** The stored name, and then the former ones, of the field at a dotted path of the code. */
+type NamesOf = (path: string, key: string) => readonly [string, ...string[]];
+
+/** Lets a derived schema take each null that `settleNulls` removes. Otherwise a strict boundary would refuse it. */
+export function admitNulls(derived: JsonSchema, schema: Schema, namesOf: NamesOf, parent = ""): void {
+  for (const branch of Array.isArray(derived.anyOf) ? derived.anyOf : []) admitNulls(branch, schema, namesOf, parent);
+  const shapes = alternativesOf(schema);
+  for (const [keyword, isElement] of [
+    ["items", true],
+    ["additionalProperties", false],
+  ] as const) {
+    const described = derived[keyword];
+    const parts = shapes.flatMap((shape) => partOf(shape, "", isElement) ?? []);
+    if (isObject(described)) for (const part of parts) admitNulls(described, part, namesOf, parent);
+  }
+  for (const [key, field] of shapes.flatMap((shape) => Object.entries(fieldsOf(shape) ?? {}))) {
+    const path = parent ? `${parent}.${key}` : key;
+    const [name] = namesOf(path, key);
+    const described: unknown = Object(derived.properties)[name];
+    if (!isObject(described)) continue;
+    admitNulls(described, field, namesOf, path);
+    if (verdictOf(field) === "missing" && ![derived.required].flat().includes(name)) addNull(described);
+  }
+}
+
+function addNull(described: JsonSchema): void {
+  const { type, anyOf, [STORED_AS]: form } = described;
+  if (type) described.type = [...new Set([type, "null"].flat())];
+  if (Array.isArray(described.enum)) described.enum = [...new Set([...described.enum, null])];
+  if (Array.isArray(anyOf) && !anyOf.some((branch) => branch.type === "null")) anyOf.push({ type: "null" });
+  if (isObject(form) && form.type) form.type = [...new Set([form.type, "null"].flat())];
 }
 
 /** `schemas` are those that may describe the object or the array `data`. `path` is changed on the way, and restored. */

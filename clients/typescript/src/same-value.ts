@@ -1,6 +1,7 @@
 // Whether a value that was read back means what was saved.
 
 import { isDeepStrictEqual } from "node:util";
+import { Decimal } from "./exact.js";
 import { storedForm } from "./stored.js";
 
 /** Equal encodings prove nothing: a `toJSON` may drop the same part each time. */
@@ -14,6 +15,7 @@ export function losesParts(saved: unknown, read: unknown): boolean {
 }
 
 function hasSameValue(saved: object, read: object): boolean {
+  if (Decimal.isDecimal(saved) && Decimal.isDecimal(read)) return saved.eq(read);
   try {
     return saved.valueOf() !== saved && saved.valueOf() === read.valueOf();
   } catch {

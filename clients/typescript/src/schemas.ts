@@ -1,6 +1,8 @@
 // Declares event types to a boundary, and compares models with the stored events.
 
+import { isDeepStrictEqual } from "node:util";
 import type { Client } from "./client.js";
+import type { Codec } from "./codec.js";
 import { ApiError } from "./errors.js";
 import { Model } from "./model.js";
 import type { CallOptions } from "./options.js";
@@ -8,6 +10,7 @@ import { type QueryLike, queryMessage } from "./query.js";
 import { Selection } from "./selection.js";
 import { unpinned } from "./stored-forms.js";
 import type { Events, Schemas } from "./typed.js";
+import { undecodable } from "./undecodable.js";
 import * as v1 from "./v1/index.js";
 
 /** For `Client.declare`. */
@@ -25,23 +28,35 @@ export async function declareEvents<S extends Schemas>(
   { attributes = [], confirm = false, ...options }: DeclareOptions,
 ): Promise<v1.DeclaredSchema[]> {
   const { codecs } = events.select().latest();
-  const schemas = [...new Set(codecs)].map((codec) => {
-    const message = codec.schemaMessage([attributes].flat().sort());
-    if (message) return message;
-    throw new TypeError(
-      `the validator of ${codec.type} gives no Standard JSON Schema: use Zod 4.2 or later, or Valibot's toStandardJsonSchema()`,
-    );
-  });
-  const send = (dryRun: boolean) =>
-    client.call(v1.EventTypes.method.declareSchemas, { boundary, schemas, dryRun, confirm }, options);
+  const derive = (admitsNull: boolean) =>
+    [...new Set(codecs)].map((codec) => {
+      const message = codec.schemaMessage([attributes].flat().sort(), admitsNull);
+      if (message) return message;
+      throw new TypeError(
+        `the validator of ${codec.type} gives no Standard JSON Schema: use Zod 4.2 or later, or Valibot's toStandardJsonSchema()`,
+      );
+    });
+  const schemas = derive(true);
+  const send = (dryRun: boolean, sent = schemas) =>
+    client.call(v1.EventTypes.method.declareSchemas, { boundary, schemas: sent, dryRun, confirm }, options);
   let response = await send(true);
   const hasNew = () => response.schemas.some(({ isNew }) => isNew);
+  const earlier = hasNew() ? derive(false) : schemas;
+  if (!isDeepStrictEqual(earlier, schemas)) {
+    // A new schema would be binding, so an upgrade of the client alone keeps the one that an earlier release has derived.
+    const known = (await send(true, earlier)).schemas;
+    for (const [at, one] of earlier.entries()) {
+      const isAccepted = known[at]?.isNew === false && !known[at].retired;
+      if (isAccepted && response.schemas[at]?.isNew) schemas[at] = one;
+    }
+    response = await send(true);
+  }
   try {
     if (hasNew()) response = await send(false);
   } catch (error) {
     if (!(error instanceof ApiError && error.reason === "PERMISSION_DENIED")) throw error;
-    for (const [at, one] of schemas.entries())
-      if (response.schemas[at]?.isNew) one.schema = unpinned(JSON.parse(one.schema));
+    for (const [at, one] of earlier.entries())
+      if (response.schemas[at]?.isNew) schemas[at] = { ...one, schema: unpinned(JSON.parse(one.schema)) };
     response = await send(true);
     if (hasNew()) throw error;
     response.warnings.push(
@@ -59,6 +74,7 @@ export async function checkModels(
   options: CallOptions,
 ): Promise<v1.QueryFinding[]> {
   const findings = new Map<string, v1.QueryFinding>();
+  const allCodecs = new Set<Codec>();
   for (const given of models) {
     const one = given instanceof Selection ? given.latest() : given;
     const { query, codecs } = one instanceof Model ? one : { query: one, codecs: [] };
@@ -72,6 +88,9 @@ export async function checkModels(
         options,
       );
     for (const finding of response.findings) findings.set(finding.message, finding);
+    for (const codec of codecs) allCodecs.add(codec);
   }
-  return [...findings.values()];
+  const all = [...findings.values()];
+  for (const codec of allCodecs) all.push(...(await undecodable(client, boundary, codec, options)));
+  return all;
 }

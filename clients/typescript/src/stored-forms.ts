@@ -4,7 +4,7 @@ import { Decimal } from "./exact.js";
 import type { JsonSchema } from "./json-schema.js";
 import { type Probe, SAMPLES, syncOnly } from "./probe.js";
 
-const STORED_AS = "x-stored-as";
+export const STORED_AS = "x-stored-as";
 
 const TRIED = [...SAMPLES, "2999-01-31T10:15:00.000000000Z"];
 const LIMITS = ["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "minItems", "maxItems", "maxLength"];

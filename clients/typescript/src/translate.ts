@@ -7,6 +7,8 @@ import { SAMPLES } from "./probe.js";
 import { hasValue, holds, isNumeric, isObject, storedForm, storedKind } from "./stored.js";
 import { NeverMatches, type Step, type StoredField, Untranslatable, type Vacant } from "./stored-field.js";
 
+const WHOLE_MILLISECOND = /^(\d{4}-\d\d-\d\dT[\d:]{8}\.\d{3})000000Z$/;
+
 /** The fields of one event type, by their dotted paths. */
 export type FieldsOf = (path: string) => StoredField[];
 
@@ -60,7 +62,7 @@ export class Translator {
     const equal = this.translate(path, "eq", value);
     const isList = this.fieldsOf(path).some(({ isArray, steps }) => isArray || steps.at(-1)?.isInArray);
     const [[tag, ...moreTags] = [], ...more] = equal;
-    const isPlain = tag && moreTags.length + more.length === 0;
+    const isPlain = tag && tag.operator !== "prefix" && moreTags.length + more.length === 0;
     // Then `ne`, which needs a value, means the same. For an array it stays "has elements, and none is equal".
     if (isPlain && (isList || this.fieldsOf(path).every((field) => !field.vacant.flat().length))) {
       for (const later of isList ? [] : this.fieldsOf(path).flatMap((field) => field.later)) {
@@ -135,6 +137,9 @@ class Comparison {
 
   private tagsFor(name: string): Tag[] {
     const { operator, text: value } = this;
+    const milliseconds = this.millisecondsOfTime();
+    if (milliseconds && operator === "eq") return [{ name, operator: "prefix", value: milliseconds }];
+    if (milliseconds && ["gt", "lte"].includes(operator)) return [{ name, operator, value: `${milliseconds}999999Z` }];
     const tag = { name, operator: operator === "eq" ? "" : operator, value };
     // `n=10` finds 10 and "10", but only a text has a beginning.
     const isAmbiguous =
@@ -142,6 +147,12 @@ class Comparison {
     return isAmbiguous
       ? [tag, { name, operator: typeof this.stored === "string" ? "prefix" : "not prefix", value }]
       : [tag];
+  }
+
+  /** The beginning of the operand, if it is a time and the field reads every time with that beginning as it. */
+  private millisecondsOfTime(): string | undefined {
+    const beginning = WHOLE_MILLISECOND.exec(this.text)?.[1];
+    return beginning && this.field.saved(`${beginning}999999Z`)?.includes(this.text) ? beginning : undefined;
   }
 
   /** What the comparison gives if nothing exists at this step. Nothing if such an event cannot be decoded. */

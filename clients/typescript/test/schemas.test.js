@@ -34,7 +34,7 @@ test("the shared schemas", async (t) => {
   const selected = events.select().where(data);
   const found = await old.client.check(old.boundary, [tm.combine([selected.latest()]), selected]);
   assert.deepEqual(
-    found.map(({ message }) => message),
+    found.map(({ message }) => message.split(". ")[0]),
     findings,
   );
 
@@ -104,7 +104,8 @@ test("what fits is decoded unchanged, and what is written fits", async (t) => {
   const forms = typedVectors().forms.filter((form) => form !== "-0");
   forms.push('[1,"2031-03-02T10:00:00Z"]', '["2031-03-02T10:00:00Z","a"]');
   const given = ["{}", ...forms.map((form) => `{"value":${form}}`)];
-  const parsed = (text) => JSON.stringify(JSON.parse(text));
+  // An optional field reads null as no value.
+  const parsed = (text) => JSON.stringify(JSON.parse(text.replace('{"value":null}', "{}")));
   for (const eventType of Object.keys(events.schemas)) {
     const fitting = async (texts) => {
       const all = texts.map((text) => ({ eventId: "1", eventType, data: Buffer.from(text) }));

@@ -258,7 +258,6 @@ test("a comparison that needs no translation keeps its query", async () => {
       ["n", "eq", "42"],
       ["n", "gt", 1.5],
       ["id", "eq", "a"],
-      ["at", "eq", NOON, time],
     ],
     ...[
       ["born", "lt", NOON, time],
@@ -296,6 +295,8 @@ test("a comparison that needs no translation keeps its query", async () => {
     assert.equal(shown(selection), shown(tm.eventType("Misc").and(tm.tag(path)[how](stored))));
     await selection.decodeAll([]);
   }
+  // Every finer time within that millisecond is read as the same Date.
+  assert.match(shown(misc.where({ at: NOON })), /and at prefix 2020-01-31T12:00:00\.000$/);
 });
 
 test("a refusal names its cause", () => {

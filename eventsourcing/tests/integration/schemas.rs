@@ -81,7 +81,8 @@ async fn the_shared_schemas() {
         .with("currency", "EUR")
         .with("note", "x");
     let findings = check::<Wallet>(&test.client, test.boundary, [events.clone()]).await.unwrap();
-    assert_eq!(Value::from_iter(findings.into_iter().map(|finding| finding.message)), vectors["findings"]);
+    let first_sentences = findings.iter().map(|finding| finding.message.split(". ").next());
+    assert_eq!(Value::from_iter(first_sentences), vectors["findings"]);
 
     test.strict::<Wallet>(&["tenant"]).await;
     assert!(
@@ -140,7 +141,8 @@ async fn a_missing_field_of_any_type_is_reported_but_no_array() {
     let queries = names.map(|name| Wallet::select(["Mixed"]).matching(tag(name).eq("a")));
     let findings = check::<Wallet>(&test.client, test.boundary, queries).await.unwrap();
     let found = Vec::from_iter(findings.iter().map(|finding| (&*finding.field, &*finding.json_type)));
-    assert_eq!(found, [("at", "null"), ("free", ""), ("line.sku", ""), ("tenant", "")]);
+    assert_eq!(found, [("at", "null"), ("free", ""), ("line.sku", ""), ("tenant", ""), ("", "")]);
+    assert!(findings[4].message.starts_with("1 Mixed cannot be decoded"), "{findings:?}");
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

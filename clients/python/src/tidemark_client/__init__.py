@@ -41,6 +41,7 @@ from tidemark_client._selection import Selection, select
 from tidemark_client._spans import process_span
 from tidemark_client._store import AsyncStore, Store
 from tidemark_client._subscription import AsyncSubscription, CaughtUp
+from tidemark_client._timespan import Timespan
 from tidemark_client._typed import Events, new_event, stored_as
 from tidemark_client._version import __version__
 from tidemark_client._work import Group, Park, RetryAfter, Summary, Work
@@ -98,6 +99,7 @@ __all__ = [
     "Subscription",
     "Summary",
     "TidemarkError",
+    "Timespan",
     "Tls",
     "TooManyEventsError",
     "Tracking",

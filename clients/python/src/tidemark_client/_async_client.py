@@ -38,10 +38,11 @@ from tidemark_client._reader import AsyncReader
 from tidemark_client._request_context import RequestContext, request_context
 from tidemark_client._save import Saver, save_messages
 from tidemark_client._schemas import check, declare
-from tidemark_client._selection import Selection
+from tidemark_client._selection import Selection, select
 from tidemark_client._stored_names import stored_name
 from tidemark_client._subscription import AsyncSubscription, commit_position
 from tidemark_client._typed import Events
+from tidemark_client._undecodable import undecodable
 from tidemark_client._work import CONCURRENCY, GRACE, Group, Work, open_message
 from tidemark_client._worker import AsyncWorker
 from tidemark_client.v1._calls import AsyncCalls
@@ -254,14 +255,20 @@ class AsyncClient(AsyncCalls):
     async def check(self, boundary: str, *models: Model[*tuple[Any, ...]] | QueryLike) -> list[v1.QueryFinding]:
         """Reports the stored events that lack a field which these models compare, or have it in another JSON type.
 
-        The node may have to read the whole boundary, so call it before a deployment and not at every start.
+        It also reports those that their classes cannot decode. It reads all events of these classes, so call it before
+        a deployment and not at every start.
         """
         findings: list[v1.QueryFinding] = []
+        all_classes: list[type] = []
         for given in models:
             one = given.latest() if isinstance(given, Selection) else given
             query, codecs = (one.query, one._codecs) if isinstance(one, Model) else (one, ())
-            found = await check(self, boundary, query, [codec.cls for named in codecs for codec in named.values()])
+            classes = [codec.cls for named in codecs for codec in named.values()]
+            found = await check(self, boundary, query, classes)
             findings += [finding for finding in found if finding not in findings]
+            all_classes += classes
+        for cls in dict.fromkeys(all_classes):
+            findings += await undecodable(self, boundary, select(cls))
         return findings
 
     async def create_index(self, boundary: str, name: str, *fields: str, where: QueryLike | None = None) -> v1.Index:

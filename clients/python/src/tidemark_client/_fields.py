@@ -14,6 +14,7 @@ from typing import Annotated, Any, Final, Literal, TypeAlias, Union, get_args, g
 import msgspec
 
 from tidemark_client._json import from_json, is_pydantic, is_record, stored_name, to_json
+from tidemark_client._timespan import Timespan
 
 Name: TypeAlias = tuple[str | int, ...]
 """The keys on the way to a value. Only pydantic's `AliasPath` has several, and a `RootModel` has none."""
@@ -247,6 +248,8 @@ def _pydantic_reader(cls: Any, name: str) -> Callable[[Any], Any]:
 
 
 def validate_model(cls: Any, data: object) -> object:
+    if cls is Timespan:
+        return Timespan._read(data)
     if not is_pydantic(cls):
         raise TypeError(f"JSON cannot hold {cls.__name__}")
     return cls.model_validate(data, strict=False)

@@ -1,5 +1,6 @@
 """Writes JSON in the forms that queries compare correctly, and that the other clients read (ADR 038)."""
 
+import base64
 import dataclasses
 import json
 import re
@@ -12,6 +13,8 @@ from typing import Any
 from uuid import UUID
 
 import msgspec
+
+from tidemark_client._timespan import Timespan
 
 _plain_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
 # JSON writes the keys 1 and "1" alike. Only a key that looks like this can have been no string.
@@ -59,6 +62,8 @@ def stored_scalar(value: object) -> object:
             raise TypeError(f"{value!r} has no time zone: give it one, such as tzinfo=UTC")
         case datetime():
             return value.astimezone(UTC).isoformat(timespec="microseconds").replace("+00:00", "000Z")
+        case Timespan():
+            return value.nanoseconds
         case UUID() | date() | time() | timedelta():
             return msgspec.to_builtins(value)
     return value
@@ -85,7 +90,8 @@ def _written(value: Any, convert: Callable[[object], object]) -> str:
         # Its JSON mode would write decimals as strings, and times in their own zones.
         return _written(value.model_dump(by_alias=True, round_trip=True), _as_pydantic_does)
     if is_record(type(value)):
-        return _written({stored_name(one): getattr(value, one.name) for one in dataclasses.fields(value)}, convert)
+        fields = {stored_name(one): getattr(value, one.name) for one in dataclasses.fields(value)}
+        return _written(fields, _as_base64 if convert is _refuse else convert)
     scalar = stored_scalar(value)
     return _written(convert(value) if scalar is value else scalar, convert)
 
@@ -102,6 +108,11 @@ def _as_pydantic_does(value: object) -> object:
 
     # It would write asterisks for a secret.
     return _refuse(value) if hasattr(value, "get_secret_value") else to_jsonable_python(value)
+
+
+def _as_base64(value: object) -> object:
+    """Only a dataclass tells its decoder that a string stands for bytes."""
+    return base64.b64encode(value).decode() if isinstance(value, bytes | bytearray) else _refuse(value)
 
 
 def _refuse(value: object) -> object:

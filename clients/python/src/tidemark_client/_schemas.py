@@ -21,13 +21,14 @@ from tidemark_client._json import from_json, is_pydantic, is_record, stored_scal
 from tidemark_client._query import QueryLike, query_message
 from tidemark_client._stored_forms import FORMS, Schema, limits_of, pinned, unpinned, without_keyword
 from tidemark_client._tasks import logger
+from tidemark_client._timespan import Timespan
 from tidemark_client._typed import codec_of
 from tidemark_client.v1._calls import AsyncCalls
 
 _JSON_TYPES: dict[type, str] = {
     NoneType: "null",
     bool: "boolean",
-    int: "integer",
+    **dict.fromkeys([int, Timespan], "integer"),
     **dict.fromkeys([float, Decimal], "number"),
     **dict.fromkeys([str, datetime, date, time, timedelta, UUID], "string"),
 }

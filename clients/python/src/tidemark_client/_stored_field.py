@@ -4,8 +4,8 @@ import contextlib
 import dataclasses
 import operator
 from collections.abc import Collection, Mapping
-from datetime import UTC, date, datetime, time, timedelta, timezone
-from decimal import Decimal
+from datetime import MAXYEAR, UTC, date, datetime, time, timedelta, timezone
+from decimal import MAX_PREC, Context, Decimal
 from enum import Enum
 from functools import cache, cached_property
 from itertools import pairwise
@@ -14,6 +14,7 @@ from uuid import UUID
 
 from tidemark_client._fields import Field, as_stored, fields_of, stored_at
 from tidemark_client._json import from_json, is_pydantic, is_record, pydantic_json
+from tidemark_client._timespan import Timespan
 
 Kind: TypeAlias = Literal["text", "number", "boolean", "object", "array", "null"]
 
@@ -32,6 +33,7 @@ _SAMPLES: dict[type, list[Any]] = {
     date: _DAYS,
     time: [time(), time(0, 0, 0, 500000), time(9, 30), time(13)],
     timedelta: [timedelta(seconds=seconds) for seconds in [0, 9, 10, 100, 86400]],
+    Timespan: [Timespan(seconds=seconds) for seconds in [0, 9, 10, 100, 86400]],
     UUID: [UUID(int=number) for number in [9, 10, 2**64, 2**127]],
 }
 
@@ -122,8 +124,10 @@ class StoredField:
         if self.is_plain or not isinstance(value, datetime | Decimal):
             return True
         if isinstance(value, Decimal):
-            return bool(self.write(value * Decimal("1.0")) == stored)
-        zones = [UTC, timezone(timedelta(hours=5))] if value.tzinfo else []
+            with_zero = Context(prec=MAX_PREC).multiply(value, Decimal("1.0"))
+            return bool(self.write(with_zero) == stored)
+        # The other zone must not lead out of the years 1 to 9999.
+        zones = [UTC, timezone(timedelta(hours=5 if value.year < MAXYEAR else -5))] if value.tzinfo else []
         return all(self.write(value.astimezone(zone)) == stored for zone in zones)
 
 

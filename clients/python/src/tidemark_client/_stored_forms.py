@@ -7,6 +7,8 @@ from decimal import Decimal
 from typing import Any, TypeAlias
 from uuid import UUID
 
+from tidemark_client._timespan import Timespan
+
 Schema: TypeAlias = dict[str, Any]
 
 _KEYWORD = "x-stored-as"
@@ -26,6 +28,7 @@ FORMS: dict[type, Schema] = {
         "pattern": rf"^(P0D|-?P([1-9]\d{{0,8}}D)?(T{_SECOND_OF_DAY}(\.\d{{0,5}}[1-9])?S)?)$",
         "not": {"type": "string", "pattern": "P$|T0S"},
     },
+    Timespan: {"format": "integer", "multipleOf": 1000},
     UUID: {"pattern": "^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$"},
 }
 _BOUNDS = {"ge": "minimum", "gt": "exclusiveMinimum", "le": "maximum", "lt": "exclusiveMaximum"}

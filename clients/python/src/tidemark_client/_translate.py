@@ -9,6 +9,7 @@ from typing import Any, TypeAlias
 from uuid import UUID
 
 from tidemark_client._fields import Field, Name, fields_of
+from tidemark_client._finer_times import bounds_of, prefixes_within
 from tidemark_client._json import is_record
 from tidemark_client._operand import NeverMatches, Operand, holds, number_in, operand_of
 from tidemark_client._query import Tag, check_alternatives, negated, text_of
@@ -67,7 +68,7 @@ def _translate(cls: type, field: StoredField, how: str, value: Any) -> Alternati
     is_custom = any(is_record(cls) for cls in field.field.classes) or not isinstance(value, Mapping)
     if isinstance(operand.stored, list) or (isinstance(operand.stored, dict) and not is_custom):
         raise Untranslatable("a node compares single values, not whole collections")
-    return _Comparison(field, how, operand).below(0, ())
+    return _Comparison(field, how, operand, bounds_of(field, value)).below(0, ())
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +76,8 @@ class _Comparison:
     field: StoredField
     how: str
     operand: Operand
+    bounds: tuple[str, str] | None
+    """The first and the last stored time that decode to the operand."""
 
     def below(self, depth: int, parent: Name) -> Alternatives:
         """Exact for the events that have the object at `parent`."""
@@ -103,6 +106,12 @@ class _Comparison:
             return []
         if isinstance(stored, dict):
             return [((key, "exists", ""), *_leaves(name, stored))]
+        if self.bounds and self.how == "eq" and self.field.is_array:
+            return [((key, "prefix", prefix),) for prefix in prefixes_within(self.bounds)]
+        if self.bounds and self.how == "eq":
+            return [((key, "gte", self.bounds[0]), (key, "lte", self.bounds[1]))]
+        if self.bounds:
+            return [((key, self.how, self.bounds[0 if self.how in ("gte", "lt") else 1]),)]
         tag = (key, "" if self.how == "eq" else self.how, text)
         # `n=10` finds 10 and "10", but only a text has a beginning.
         is_ambiguous = number_in(text) is not None or text in ("true", "false")

@@ -10,6 +10,7 @@ import msgspec
 
 from tidemark_client._events import Attributes, CheckedData, Duration, Event, NewEvent, Observation, Payload, Record
 from tidemark_client._fields import decoder_of
+from tidemark_client._finer_times import has_finer_time, has_times, warn_of_finer_time
 from tidemark_client._json import from_json, is_pydantic, is_record, to_json
 from tidemark_client._renames import marks_of, rename
 from tidemark_client._same_value import difference
@@ -41,6 +42,11 @@ class Codec:
     """The current event type, and then the former ones."""
     upcast: Upcast | None = None
 
+    @cached_property
+    def watches_times(self) -> bool:
+        """Until it has warned of one that loses digits."""
+        return has_times(self.cls)
+
     # Not before it is used: annotations may name classes that are defined later.
     @cached_property
     def parse(self) -> Callable[[bytes], Any]:
@@ -55,7 +61,10 @@ class Codec:
         return rename_and_decode if marks else decode
 
     def decode(self, event: Event) -> Any:
-        return self.parse(to_json(self.upcast(from_json(event.data), event)) if self.upcast else event.data)
+        value = self.parse(to_json(self.upcast(from_json(event.data), event)) if self.upcast else event.data)
+        if self.watches_times and has_finer_time(event.data):
+            self.watches_times = not warn_of_finer_time(self.cls, event)
+        return value
 
     def encode(self, value: object) -> bytes:
         """An event that cannot be read would stop every decision that depends on it, so it is not written."""

@@ -6,6 +6,7 @@ import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JsonDeserializer;
+import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.JsonSerializer;
 import com.fasterxml.jackson.databind.ObjectMapper;
@@ -24,6 +25,7 @@ import java.time.ZonedDateTime;
 import java.time.temporal.TemporalAccessor;
 import java.util.List;
 import java.util.function.Function;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /** JSON whose numbers keep all their digits, and whose times sort as strings (ADR 038). */
@@ -91,12 +93,22 @@ final class Jackson {
     try {
       return UNTYPED.readValue(event.data(), type);
     } catch (IOException e) {
-      throw new DecodeException(event, problemOf(e), e);
+      throw new DecodeException(event, problemInField(e), e);
     }
   }
 
   static String problemOf(Exception e) {
     return e instanceof JsonProcessingException json ? json.getOriginalMessage() : e.toString();
+  }
+
+  /** As {@link #problemOf}, after the field that has the problem. */
+  static String problemInField(Exception e) {
+    if (!(e instanceof JsonMappingException mapping) || mapping.getPath().isEmpty()) {
+      return problemOf(e);
+    }
+    return mapping.getPath().stream()
+        .map(step -> step.getFieldName() != null ? step.getFieldName() : "" + step.getIndex())
+        .collect(Collectors.joining(".", "", ": " + problemOf(e)));
   }
 
   private static <T extends TemporalAccessor> void addTime(

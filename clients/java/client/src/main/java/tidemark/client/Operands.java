@@ -191,7 +191,8 @@ final class Operands {
     }
     Object inner = innerOf(value);
     if (stored.isNumber() || stored.isBoolean()) {
-      return !(inner instanceof CharSequence);
+      // A node knows no order of booleans.
+      return stored.isNumber() && !(inner instanceof CharSequence);
     }
     if (inner instanceof Number || inner instanceof Enum) {
       return false;

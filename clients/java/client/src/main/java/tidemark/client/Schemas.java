@@ -80,15 +80,19 @@ public final class Schemas {
 
   /**
    * Reports the stored events that lack a field which these models compare, or have it in another
-   * JSON type. The node may have to read the whole boundary, so call it before a deployment and not
-   * at every start.
+   * JSON type, and those that cannot be decoded. It reads all events of their types, so call it
+   * before a deployment and not at every start.
    */
   public List<QueryFinding> check(Model<?>... models) {
-    return Stream.of(models)
-        .flatMap(model -> model.facts.stream())
-        .flatMap(facts -> findingsOf(Latest.queryOf(facts)).stream())
-        .distinct()
-        .toList();
+    List<Query> queries =
+        Stream.of(models).flatMap(model -> model.facts.stream()).map(Latest::queryOf).toList();
+    Stream<QueryFinding> missed = queries.stream().flatMap(query -> findingsOf(query).stream());
+    Stream<QueryFinding> undecodable =
+        queries.stream()
+            .flatMap(query -> query instanceof Selection<?> typed ? typed.readers() : Stream.of())
+            .distinct()
+            .flatMap(reader -> Undecodable.find(calls, boundary, reader).stream());
+    return Stream.concat(missed, undecodable).distinct().toList();
   }
 
   /** Sets what the schemas do. To become strict, the node may have to read the whole boundary. */

@@ -190,6 +190,11 @@ public final class Selection<E> extends Query {
     return alternatives.andEach(alternative -> conditions.get(alternative.getTags(0).getValue()));
   }
 
+  /** What decodes each of its stored types. */
+  Stream<Undecodable.Reader> readers() {
+    return decoders.keySet().stream().map(type -> new Undecodable.Reader(owner, type));
+  }
+
   List<EventTypeSchema> schemas() {
     return owner.schemas(decoders::containsKey, List.of(), type -> false);
   }

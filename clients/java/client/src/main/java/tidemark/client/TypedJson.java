@@ -48,7 +48,7 @@ final class TypedJson {
                 + " with @JsonIgnore");
       }
     } catch (IOException e) {
-      throw new IllegalArgumentException(problem + Jackson.problemOf(e), e);
+      throw new IllegalArgumentException(problem + Jackson.problemInField(e), e);
     }
     return text;
   }
@@ -85,7 +85,7 @@ final class TypedJson {
       upcast.apply(data, event);
       return mapper.treeToValue(data, type);
     } catch (IOException | RuntimeException e) {
-      throw new DecodeException(event, Jackson.problemOf(e), e);
+      throw new DecodeException(event, Jackson.problemInField(e), e);
     }
   }
 

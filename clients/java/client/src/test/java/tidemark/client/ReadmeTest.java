@@ -56,7 +56,7 @@ class ReadmeTest extends Support {
             boundary, "cancellations", w -> w.create(g -> g.query(overdue).after(Position.START)));
     Worker.Handler react = client.reaction(boundary, ReadmeTest::cancel);
 
-    closing(worker).inBackground(react).start();
+    closing(worker.inBackground(react)).start();
     Model<Optional<Cancelled>> cancelled = TYPES.select(Cancelled.class).latest();
     until(() -> client.state(boundary, cancelled).isPresent());
     assertEquals(Optional.of(new Cancelled("b-2", 700)), client.state(boundary, cancelled));

@@ -38,7 +38,6 @@ import tidemark.client.testing.TidemarkExtension;
 import tidemark.v1.CreateGroupRequest;
 import tidemark.v1.EventTypesGrpc;
 import tidemark.v1.GroupsGrpc;
-import tidemark.v1.QueryFinding;
 import tidemark.v1.ValidateEventsRequest;
 
 @ExtendWith(TidemarkExtension.class)
@@ -93,7 +92,9 @@ class SchemasTest extends Support {
             .where("note", "x");
     assertEquals(
         elements(vectors.get("findings")).map(JsonNode::asText).toList(),
-        schemas.check(events.latest()).stream().map(QueryFinding::getMessage).toList());
+        schemas.check(events.latest()).stream()
+            .map(finding -> finding.getMessage().replaceFirst("(?s)\\. .*", ""))
+            .toList());
 
     test.strict(types, "tenant");
     assertFalse(schemas.declare(types, "tenant").get(0).getIsNew());
