@@ -81,7 +81,7 @@ build() { # more targets
     [ ! -e "$built/tidemark" ] || return 0
     [ -n "${ROCKSDB_LIB_DIR:-}" ] || step "RocksDB's library" scripts/setup/rocksdb-lib.sh
     step "build with all features" cargo build "${everything[@]}" --bin tidemark --bin chaos --examples "$@"
-    cp "$target"/debug/{tidemark,chaos} "$target"/debug/examples/{courses,driver,flights,guides,projector} "$built"
+    cp "$target"/debug/{tidemark,chaos} "$target"/debug/examples/{courses,driver,exchanger,flights,guides,projector} "$built"
 }
 
 tier_test() {
@@ -299,6 +299,7 @@ client_faults() {
 readmes() { RUST_EXAMPLES=$built scripts/check/check-clients.py "$built/tidemark" "$@"; }
 projections() { RUST_EXAMPLES=$built scripts/check/check-projections.py "$built/tidemark" rust "${languages[@]}" --kills 3; }
 models() { RUST_EXAMPLES=$built scripts/check/check-models.py "$built/tidemark" rust "${languages[@]}"; }
+exchange() { RUST_EXAMPLES=$built scripts/check/exchange/check.py "$built/tidemark" rust "${languages[@]}" --seed "$@"; }
 rust_courses() {
     # shellcheck disable=SC2016 # The inner shell has the variable.
     scripts/check/with-test-nodes.py "$built/tidemark" sh -c 'cd "$0" && TIDEMARK_URL=$TEST_ADDRESS ./courses' "$built" |
@@ -325,13 +326,15 @@ build_clients() {
 has_language() { [[ " ${languages[*]} " == *" $1 "* ]]; }
 
 tier_test-clients() {
-    local drills=()
+    local drills=() exchange_faults=()
     install_nats
     scripts/setup/s3-servers.sh >/dev/null || { skip "the drill of the archive on S3 needs micromamba"; drills=(--skip s3); }
     build_clients
     has_language python || drills+=(--skip promotion)
+    ! { has_language python && has_language go; } || exchange_faults=(--seeded-faults)
     if [ ${#languages[@]} != 0 ]; then
         step "clients: generated code, lints, types, tests" scripts/clients.sh check "$built/tidemark"
+        step "each client reads what each client has written" exchange 1 "${exchange_faults[@]}"
         step "the program of each README, and projections that are killed, while leaders die" \
             side_by_side readmes rust "${languages[@]}" -- projections
         step "webhooks, the course example in Rust, and examples/orders" \
@@ -420,7 +423,7 @@ check_scrubs() {
 }
 
 tier_nightly() {
-    local deadline clustered_nats parts=(packages properties nemeses neighbours scrubs histories sites simulations fuzzing) is_privileged=false
+    local deadline clustered_nats parts=(packages properties nemeses neighbours exchange scrubs histories sites simulations fuzzing) is_privileged=false
     MINUTES=${MINUTES:-60} SEED=${SEED:-$((RANDOM << 15 | RANDOM))}
     [[ $MINUTES,$SEED =~ ^(0|[1-9][0-9]{0,4}),(0|[1-9][0-9]{0,14})$ ]] ||
         { echo "MINUTES and SEED must be whole numbers, but are $MINUTES and $SEED" >&2; exit 2; }
@@ -446,6 +449,7 @@ tier_nightly() {
     fi
     ! wants packages || build_for_packages
     ! wants neighbours || build_for_neighbours
+    [ "${ONLY:-}" != exchange ] || build_clients
     ! wants fuzzing || step "the fuzz targets build" scripts/check/fuzz.sh build
 
     deadline=$((SECONDS + 60 * MINUTES))
@@ -454,6 +458,7 @@ tier_nightly() {
     ! wants properties || step "property tests from seed $SEED" explore "$(share 15)" properties
     ! wants nemeses || step "faults on real processes from seed $SEED" explore "$(share 25)" nemeses
     ! wants neighbours || check_neighbours
+    ! wants exchange || step "exchanges between the clients from seed $SEED" explore "$(share 5)" exchange
     ! wants scrubs || check_scrubs
     ! wants histories || step "whole histories from seed $SEED" explore "$(share 25)" histories
     ! wants sites || step "histories on two sites from seed $SEED" explore "$(share 25)" sites
