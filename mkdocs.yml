@@ -80,6 +80,7 @@ nav:
   - Reference:
       - reference/queries.md
       - reference/clients.md
+      - reference/types.md
       - reference/http.md
       - reference/wire-protocol.md
       - reference/command-line.md
