@@ -5,7 +5,7 @@
 
 use crate::{
     budget::{Budget, OverBudget},
-    disagreements::named_types,
+    disagreements::tags_of,
     fields::subschemas_at,
     json::{Json, find},
     misfit::{Misfit, Step},
@@ -20,14 +20,28 @@ pub(crate) fn objection<'a>(
     data: &'a Json<'a>,
     budget: &mut Budget,
 ) -> Outcome<'a> {
+    if are_versions(binding, fitted, budget)? {
+        return Ok(None);
+    }
     let mut reader = Reader { schema: binding, fitted, budget, is_under_former_name: false };
     let found = reader.value(&[ROOT], &[ROOT], data)?;
     if found.is_none() || reader.is_under_former_name {
         return Ok(found);
     }
-    // The walk mixes the alternatives of a union, so a validation has the last word. That does not see former names.
+    // The walk does not follow every keyword, such as `if`, so a validation has the last word. That does not see former names.
     let is_readable = binding.validate(data, false, budget)?.is_none();
     Ok(found.filter(|_| !is_readable))
+}
+
+/// Whether a field such as `version` has one value in one schema, and another value in the other. No event could suit both.
+fn are_versions(one: &Schema, other: &Schema, budget: &mut Budget) -> Result<bool, OverBudget> {
+    let tags = tags_of(one, ROOT);
+    if tags.is_empty() {
+        return Ok(false);
+    }
+    let others = tags_of(other, ROOT);
+    budget.spend(tags.len() * (1 + others.len() / 8))?;
+    Ok(tags.iter().any(|(key, value)| others.iter().any(|(same, another)| key == same && value != another)))
 }
 
 struct Reader<'a, 'b> {
@@ -41,6 +55,22 @@ struct Reader<'a, 'b> {
 impl<'a> Reader<'a, '_> {
     /// `ids` are the subschemas that may describe the value, and `fitted_ids` those of the fitted schema.
     fn value(&mut self, ids: &[Id], fitted_ids: &[Id], value: &'a Json<'a>) -> Outcome<'a> {
+        let is_object = matches!(value, Json::Object(_));
+        let alternatives =
+            if is_object { self.schema.object_alternatives(ids, self.budget)? } else { Vec::new() };
+        if alternatives.len() < 2 {
+            return self.value_of_one(ids, fitted_ids, value);
+        }
+        // What one alternative of a union allows says nothing about another.
+        let mut closest = None;
+        for id in alternatives {
+            let Some(misfit) = self.value_of_one(&[id], fitted_ids, value)? else { return Ok(None) };
+            closest = Some(Misfit::closer(closest, misfit));
+        }
+        Ok(closest)
+    }
+
+    fn value_of_one(&mut self, ids: &[Id], fitted_ids: &[Id], value: &'a Json<'a>) -> Outcome<'a> {
         let keywords = self.schema.describing(ids.iter().copied(), false, self.budget)?;
         let children: &mut dyn Iterator<Item = _> = match value {
             Json::Array(items) => {
@@ -48,7 +78,7 @@ impl<'a> Reader<'a, '_> {
             }
             Json::Object(members) => &mut members.iter().map(|(key, member)| (Step::Key(key), member)),
             Json::Null => return self.misfit_of_all(ids, value),
-            _ if has_type_of(&keywords, value) => return self.misfit_of_all(ids, value),
+            _ if self.has_type_of(&keywords, value) => return self.misfit_of_all(ids, value),
             _ => return Ok(None),
         };
         let fitted_keywords = self.fitted.describing(fitted_ids.iter().copied(), false, self.budget)?;
@@ -97,9 +127,13 @@ impl<'a> Reader<'a, '_> {
             self.budget.spend(names.len())?;
             for name in names.iter().filter(|name| value.get(name).is_none()) {
                 self.budget.spend(members.len() + fitted_objects.len())?;
-                let is_known = fitted_objects.iter().any(|fitted| find(&fitted.named, name).is_some());
-                let has_former_name =
-                    members.iter().any(|(key, _)| object.formerly(key).any(|(current, _)| current == name));
+                let is_former_name = |key: &str| object.formerly(key).any(|(current, _)| current == name);
+                let mut is_known = fitted_objects.iter().any(|fitted| find(&fitted.named, name).is_some());
+                for fitted in fitted_objects.iter().filter(|_| self.schema.has_former_fields) {
+                    self.budget.spend(fitted.named.len())?;
+                    is_known |= fitted.named.iter().any(|(key, _)| is_former_name(key));
+                }
+                let has_former_name = members.iter().any(|(key, _)| is_former_name(key));
                 if is_known && !has_former_name {
                     return Ok(below(Step::Key(name), Some(violated(keyword))));
                 }
@@ -148,10 +182,18 @@ impl<'a> Reader<'a, '_> {
         }
         Ok(refusal)
     }
-}
 
-/// An integer and a fraction have the same JSON type.
-fn has_type_of(keywords: &[&Keyword], value: &Json<'_>) -> bool {
-    let own = if matches!(value, Json::Number(_)) { Types::NUMERIC } else { Types::of(value) };
-    named_types(keywords).is_none_or(|named| named.has(own))
+    /// Whether a `type` or an enum has the JSON type of the value, or nothing names any. An integer and a fraction have the same.
+    fn has_type_of(&self, keywords: &[&'a Keyword], value: &Json<'_>) -> bool {
+        let own = if matches!(value, Json::Number(_)) { Types::NUMERIC } else { Types::of(value) };
+        let named =
+            keywords.iter().flat_map(|keyword| self.with_stored_form(keyword)).filter_map(|keyword| {
+                match keyword {
+                    Keyword::Type(types) => Some(*types),
+                    Keyword::Enum(values) => values.iter().map(Types::of).reduce(Types::with),
+                    _ => None,
+                }
+            });
+        named.reduce(Types::with).is_none_or(|named| named.has(own))
+    }
 }

@@ -102,6 +102,7 @@ pub(crate) fn find(
                 found.entry(name.clone()).or_default().extend(kinds);
             }
         }
+        open.extend(same_alternatives(&sides, budget)?.into_iter().map(|ids| (name.clone(), ids)));
         open.push((
             name.clone(),
             keywords.each_ref().map(|all| all.iter().filter_map(|one| elements(one)).collect()),
@@ -112,6 +113,36 @@ pub(crate) fn find(
         }
     }
     Ok(())
+}
+
+/// The pairs of alternatives that have the same tag, if a side is a union of objects.
+fn same_alternatives(sides: &[Side<'_>; 2], budget: &mut Budget) -> Result<Vec<[Vec<Id>; 2]>, OverBudget> {
+    let old = sides[0].schema.object_alternatives(&sides[0].ids, budget)?;
+    let new = sides[1].schema.object_alternatives(&sides[1].ids, budget)?;
+    let mut pairs = Vec::new();
+    for old_id in old.iter().filter(|_| old.len() + new.len() > 2) {
+        budget.spend(8 * (old.len() + new.len()))?;
+        let tags = tags_of(sides[0].schema, *old_id);
+        let same =
+            new.iter().find(|new_id| tags_of(sides[1].schema, **new_id).iter().any(|tag| tags.contains(tag)));
+        let is_unique =
+            |tag| old.iter().filter(|id| tags_of(sides[0].schema, **id).contains(tag)).count() == 1;
+        pairs
+            .extend(same.filter(|_| tags.iter().all(is_unique)).map(|new_id| [vec![*old_id], vec![*new_id]]));
+    }
+    Ok(pairs)
+}
+
+/// The fields of an object that have only one value, each with that value.
+pub(crate) fn tags_of(schema: &Schema, id: Id) -> Vec<(&str, &Json<'static>)> {
+    let fields = schema.nodes[id].iter().filter_map(Keyword::properties).flat_map(|object| &object.named);
+    let tags = fields.flat_map(|(key, id)| {
+        schema.nodes[*id].iter().filter_map(move |keyword| match keyword {
+            Keyword::Enum(values) if values.len() == 1 => Some((key.as_str(), &values[0])),
+            _ => None,
+        })
+    });
+    tags.collect()
 }
 
 /// The subschema for the elements of a list, or for the values of a map.
@@ -208,7 +239,7 @@ fn compare(
 }
 
 /// What any `type` among `keywords` names, if there is one.
-pub(crate) fn named_types(keywords: &[&Keyword]) -> Option<Types> {
+fn named_types(keywords: &[&Keyword]) -> Option<Types> {
     let named = keywords.iter().filter_map(|keyword| match keyword {
         Keyword::Type(types) => Some(*types),
         _ => None,

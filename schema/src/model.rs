@@ -58,6 +58,37 @@ impl Schema {
         }
         Ok(keywords)
     }
+
+    /// The subschemas among `ids` that describe objects, with each alternative of a union by itself.
+    pub(crate) fn object_alternatives(&self, ids: &[Id], budget: &mut Budget) -> Result<Vec<Id>, OverBudget> {
+        let mut open = ids.to_vec();
+        let mut seen = BTreeSet::new();
+        let mut found = Vec::new();
+        while let Some(id) = open.pop() {
+            let keywords = &self.nodes[id];
+            budget.spend(2 + keywords.len())?;
+            if !seen.insert(id) {
+                continue;
+            }
+            let inner = keywords.iter().find_map(|keyword| match keyword {
+                Keyword::AnyOf { branches, .. } => Some(branches),
+                Keyword::AllOf(referenced) if referenced.len() == 1 => Some(referenced),
+                _ => None,
+            });
+            let has_fields = keywords.iter().any(|keyword| keyword.properties().is_some());
+            let is_other_type = |keyword: &Keyword| match keyword {
+                Keyword::Type(types) => !types.has(Types::OBJECT),
+                Keyword::Enum(_) | Keyword::Never => true,
+                _ => false,
+            };
+            match inner {
+                Some(inner) if !has_fields => open.extend(inner),
+                _ if keywords.iter().any(is_other_type) => {}
+                _ => found.push(id),
+            }
+        }
+        Ok(found)
+    }
 }
 
 pub(crate) enum Keyword {

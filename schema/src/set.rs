@@ -52,13 +52,13 @@ impl EventType {
         budget: &mut Budget,
     ) -> Result<Option<String>, OverBudget> {
         // Data can fit a schema although it has a wrong value under a former name.
-        for other in
-            self.accepted.iter().filter(|other| !Arc::ptr_eq(other, fitted) || other.has_former_fields)
-        {
+        // The readers of a type that was renamed from this one decode its events too.
+        for other in self.all.iter().filter(|other| !Arc::ptr_eq(other, fitted) || other.has_former_fields) {
             let Some(number) = other.binding else { continue };
             if let Some(misfit) = binding::objection(other, fitted, data, budget)? {
+                let event_type = &other.event_type;
                 return Ok(Some(format!(
-                    "{misfit} in schema {number}, whose readers must be able to decode every new event. \
+                    "{misfit} in schema {number} of {event_type}, whose readers must be able to decode every new event. \
                      If no running release has that schema, retire it with `tidemark type retire`"
                 )));
             }
@@ -169,18 +169,21 @@ impl Schemas {
         names
     }
 
-    /// In a strict boundary, the fields on which the latest schema of a type disagrees with another accepted one.
+    /// The fields on which the latest schema of a type disagrees with another accepted one, also across a rename of the type.
     pub fn disagreements(&self, event_type: &str) -> Disagreements {
         let mut found = Disagreements::new();
         let budget = &mut Budget::full(0);
-        let known = self.types.get(event_type).filter(|_| self.is_strict);
-        if let Some([earlier @ .., latest]) = known.map(|known| &*known.accepted) {
-            // It decides only about a warning.
-            let _ = earlier
-                .iter()
-                .rev()
-                .try_for_each(|earlier| disagreements::find([earlier, latest], &mut found, budget));
-        }
+        let Some(known) = self.types.get(event_type) else { return found };
+        let Some(latest) = known.accepted.last() else { return found };
+        let of_former_types = latest
+            .former_types
+            .iter()
+            .filter_map(|name| self.types.get(name))
+            .flat_map(|former| &former.accepted);
+        let others = known.all.iter().rev().chain(of_former_types);
+        let mut others = others.filter(|other| other.is_accepted && !Arc::ptr_eq(other, latest));
+        // It decides only about a warning.
+        let _ = others.try_for_each(|other| disagreements::find([other, latest], &mut found, budget));
         found
     }
 

@@ -14,7 +14,20 @@ import pydantic
 import pytest
 from pydantic import AfterValidator, AliasChoices, BeforeValidator, Field, PlainSerializer
 
-from tidemark_client import DecodeError, Event, Formerly, NewEvent, event_type, new_event, select, stored_as, tag, v1
+from tidemark_client import (
+    Cached,
+    DecodeError,
+    Event,
+    Formerly,
+    NewEvent,
+    Timespan,
+    event_type,
+    new_event,
+    select,
+    stored_as,
+    tag,
+    v1,
+)
 from tidemark_client._json import from_json, to_json
 from tidemark_client._query import query_message
 
@@ -384,3 +397,35 @@ def test_a_list_of_finer_times_is_compared_as_it_is_read(tidemark, cls):
     assert len(at_noon) == 2
     assert read(select(cls).where(lambda e: e.times == NOON)) == at_noon
     assert read(select(cls).where(lambda e: ~(e.times == NOON))) == [one for one in everything if one not in at_noon]
+
+
+@dataclass
+class Seated:
+    at: datetime
+    seat: int
+
+
+def test_many_times_can_be_ruled_out_and_an_index_on_a_time_serves_its_equality(tidemark):
+    client, boundary = tidemark.client, tidemark.boundary
+    times = [NOON.replace(hour=hour) for hour in range(20)]
+    client.save(boundary, [Seated(at, 1) for at in times])
+    others = select(Seated).where(lambda e: reduce(operator.and_, [e.at != at for at in times[1:]]))
+    assert client.state(boundary, others.fold([], lambda found, e: [*found, e.at])) == times[:1]
+
+    client.create_index(boundary, "by_at", "at")
+    at_midnight = select(Seated).where(lambda e: (e.at == times[0]) & (e.seat > 0))
+    explain = v1.ExplainQueryRequest(boundary=boundary, query=query_message(at_midnight))
+    assert list(client.call("EventStore.ExplainQuery", explain).plans[0].indexes) == ["by_at"]
+    assert client.ensure_indexes(boundary, at_midnight) == []
+
+
+@dataclass
+class Took:
+    time: Timespan
+
+
+def test_a_cached_state_may_have_a_timespan(tidemark, caplog):
+    tidemark.given(Took(Timespan(seconds=2)), Took(Timespan(seconds=1)))
+    longest = select(Took).fold(Timespan(), lambda longest, e: max(longest, e.time), Cached("longest", 1))
+    assert [tidemark.client.state(tidemark.boundary, longest) for _ in range(2)] == [Timespan(seconds=2)] * 2
+    assert not caplog.records

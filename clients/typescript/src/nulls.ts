@@ -11,11 +11,20 @@ type Verdict = "taken" | "missing" | "coerced" | "refused";
 
 /** How Zod and Valibot expose the parts of a schema. */
 interface Parts extends Schema {
-  def?: Schema["def"] & { type?: string; coerce?: boolean; in?: Parts; valueType?: Parts; items?: Parts[] };
+  def?: Schema["def"] & {
+    type?: string;
+    coerce?: boolean;
+    in?: Parts;
+    out?: Parts;
+    valueType?: Parts;
+    items?: Parts[];
+    rest?: Parts;
+  };
   value?: unknown;
 }
 
 const verdicts = new WeakMap<Schema, Verdict>();
+const optionals = new WeakMap<Schema, boolean>();
 
 /**
  * Removes each null that stands for a missing optional field, as it does for a node. Throws if `z.coerce` would make
@@ -61,7 +70,8 @@ function addNull(described: JsonSchema): void {
 /** `schemas` are those that may describe the object or the array `data`. `path` is changed on the way, and restored. */
 function settle(schemas: Schema[], data: unknown, path: string[]): void {
   if (schemas.length === 0 || !(Array.isArray(data) || isObject(data))) return;
-  const shapes = schemas.flatMap(alternativesOf).filter((shape) => mayDescribe(shape, data));
+  const all = schemas.flatMap(alternativesOf);
+  const shapes = all.length > 1 ? all.filter((shape) => mayDescribe(shape, data)) : all;
   for (const [key, value] of Object.entries(data)) {
     if (typeof value !== "object") continue;
     const inner = shapes.flatMap((shape) => partOf(shape, key, Array.isArray(data)) ?? []);
@@ -75,7 +85,9 @@ function settle(schemas: Schema[], data: unknown, path: string[]): void {
 /** Whether the null at `path` stands for a missing field. */
 function isMissing(schemas: Schema[], path: string[], isElement: boolean): boolean {
   const all = schemas.map(verdictOf);
-  if (all.includes("taken")) return false;
+  // A union takes its first option that accepts the value.
+  const taker = all.indexOf("taken");
+  if (taker >= 0 && !schemas.slice(0, taker).some(coercesNull)) return false;
   if (all.includes("missing") && !isElement) return true;
   if (!schemas.some(coercesNull)) return false;
   throw new TypeError(`${path.join(".")}: is null, which z.coerce would turn into another value: make it nullable`);
@@ -87,12 +99,29 @@ function verdictOf(schema: Schema): Verdict {
     const read = (stored: unknown) => syncOnly(new Probe(schema, []).read(stored));
     const isCoerced = coercesNull(schema);
     const missing = read(undefined);
-    if (!isCoerced && read(null) !== "rejected") verdict = "taken";
+    if (!isCoerced && read(null) !== "rejected" && !throwsOnNull(schema)) verdict = "taken";
     else if (typeof missing === "object" && (missing.value === undefined || hasFallback(schema))) verdict = "missing";
     else verdict = isCoerced ? "coerced" : "refused";
     verdicts.set(schema, verdict);
   }
   return verdict;
+}
+
+/** Whether a null reaches a transformation that throws. Zod turns that into a promise, so it is run by itself. */
+function throwsOnNull(schema: Schema): boolean {
+  const { def } = schema as Parts;
+  if (def?.type === "optional" || def?.type === "readonly") return throwsOnNull(def.innerType as Schema);
+  if (def?.type !== "transform") return false;
+  try {
+    const result = (def as { transform?: (value: null, context: object) => unknown }).transform?.(null, {
+      issues: [],
+      addIssue() {},
+    });
+    if (result instanceof Promise) result.catch(() => {});
+    return false;
+  } catch {
+    return true;
+  }
 }
 
 /** Whether a null reaches a `z.coerce`. */
@@ -101,11 +130,17 @@ function coercesNull(schema: Schema): boolean {
   if (def?.coerce) return true;
   if (def?.type === "nullable") return false;
   const inner = inputOf(schema);
+  if (inner && def?.out && coercesNull(def.out) && passesNull(inner)) return true;
   if (inner) return coercesNull(inner);
   // A union takes its first option that accepts the value.
   const first =
     def?.type === "union" && (options as Schema[]).find((one) => new Probe(one, []).read(null) !== "rejected");
   return first ? coercesNull(first) : false;
+}
+
+function passesNull(schema: Schema): boolean {
+  const reading = syncOnly(new Probe(schema, []).read(null));
+  return typeof reading === "object" && reading.value === null;
 }
 
 /** With `catch`, the application has chosen a value for whatever cannot be read. */
@@ -127,12 +162,24 @@ function alternativesOf(schema: Schema): Schema[] {
   return options ? options.flatMap(alternativesOf) : [schema];
 }
 
-/** False for an option of a union whose literal fields have other values. */
+/** False for an option of a union that lists other values for a field, or requires one that is missing. */
 function mayDescribe(shape: Schema, data: object): boolean {
   return Object.entries(fieldsOf(shape) ?? {}).every(([key, field]) => {
     const value = Object(data)[key];
-    return field.type !== "literal" || value == null || (choicesOf(field) ?? [value]).includes(value);
+    if (value === undefined) return mayBeMissing(field);
+    const isListed = field.type === "literal" || field.type === "enum" || field.type === "picklist";
+    return !isListed || value === null || (choicesOf(field) ?? [value]).includes(value);
   });
+}
+
+function mayBeMissing(field: Schema): boolean {
+  let known = optionals.get(field);
+  if (known === undefined) {
+    const isWrapped = inputOf(field) !== undefined;
+    known = isWrapped || syncOnly(new Probe(field, []).read(undefined)) !== "rejected";
+    optionals.set(field, known);
+  }
+  return known;
 }
 
 function fieldsOf({ shape, entries }: Schema): ObjectPart["fields"] | undefined {
@@ -142,7 +189,7 @@ function fieldsOf({ shape, entries }: Schema): ObjectPart["fields"] | undefined 
 /** The schema of an element, a field or a value of a record. */
 function partOf(shape: Schema, key: string, isElement: boolean): Schema | undefined {
   const { def, element, item, rest, value, type } = shape as Parts;
-  if (isElement) return (def?.items?.[Number(key)] ?? element ?? item) as Schema | undefined;
+  if (isElement) return (def?.items?.[Number(key)] ?? def?.rest ?? element ?? item) as Schema | undefined;
   const fields = fieldsOf(shape);
   if (fields && Object.hasOwn(fields, key)) return fields[key];
   return (type === "record" ? (def?.valueType ?? value) : (rest ?? def?.catchall)) as Schema | undefined;

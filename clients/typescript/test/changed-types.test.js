@@ -160,3 +160,26 @@ test("an order key and an index take the names of the code", async (t) => {
   const create = { query: clinic.select(), orderedBy: "patient" };
   assert.throws(() => client.worker(boundary, "all", { create }), /store patient as patient and pid/);
 });
+
+test("a null is no value in unions, tuples, pipes and optional decimals", async () => {
+  const read = async (value, stored) => {
+    const events = tm.defineEvents({ Held: z.object({ value }) });
+    return (await events.select().decode(new tm.Event("Held", JSON.stringify({ value: stored })))).data.value;
+  };
+  const time = z.coerce.date();
+  const byEnum = z.discriminatedUnion("kind", [
+    z.object({ kind: z.enum(["a", "c"]), at: time.optional() }),
+    z.object({ kind: z.enum(["b", "d"]), at: time.nullable() }),
+  ]);
+  assert.deepEqual(await read(byEnum, { kind: "a", at: null }), { kind: "a" });
+  assert.deepEqual(await read(byEnum, { kind: "b", at: null }), { kind: "b", at: null });
+  const byField = z.union([
+    z.object({ card: z.string(), at: time.optional() }),
+    z.object({ iban: z.string(), at: time.nullable() }),
+  ]);
+  assert.deepEqual(await read(byField, { card: "a", at: null }), { card: "a" });
+  assert.deepEqual(await read(byField, { iban: "a", at: null }), { iban: "a", at: null });
+  await assert.rejects(read(z.tuple([z.string()], time), ["a", null]), /value\.1: is null/);
+  assert.equal(await read(z.string().nullish().pipe(time.optional()), null), undefined);
+  assert.equal(await read(z.transform(tm.toDecimal).optional(), null), undefined);
+});

@@ -155,6 +155,25 @@ fn a_binding_schema_refuses_what_its_readers_cannot_decode() {
             json!({}),
             "/f/a is required",
         ),
+        (
+            text.clone(),
+            json!({"anyOf": [speed, {"type": "null"}]}),
+            json!("x"),
+            "/f is not a value of its enum",
+        ),
+        (
+            object(json!({"old": text})),
+            json!({"properties": {"new": {"x-formerly": ["old"]}}, "required": ["new"]}),
+            json!({}),
+            "/f/new is required",
+        ),
+        (
+            json!({"anyOf": [tagged("a", &text), tagged("b", &text)]}),
+            json!({"anyOf": [tagged("a", &speed), tagged("b", &text)]}),
+            json!({"kind": "a", "x": "x"}),
+            "/f/x is not a value of its enum",
+        ),
+        (json!({"type": "integer"}), speed.clone(), json!(1), ""),
         // Another JSON type, a new required field and a further field are left to upcasts and defaults.
         (text.clone(), json!({"type": "integer"}), json!("a"), ""),
         (object(json!({})), json!({"properties": {"a": text}, "required": ["a"]}), json!({}), ""),
@@ -184,4 +203,40 @@ fn a_binding_schema_refuses_what_its_readers_cannot_decode() {
             "an earlier declaration does not begin to bind: {fields:?}"
         );
     }
+}
+
+#[test]
+fn a_renamed_type_binds_the_events_of_its_former_name_and_is_compared_with_them() {
+    let mut schemas = Schemas::strict();
+    let old = json!({"properties": {"note": {"type": ["string", "null"]}}});
+    let new = json!({"x-formerly": ["Opened"], "properties": {"note": {"type": "string"}}});
+    schemas.add_binding("Opened", &old.to_string(), 1).unwrap();
+    schemas.add_binding("WalletOpened", &new.to_string(), 1).unwrap();
+    assert_eq!(Vec::from_iter(schemas.disagreements("WalletOpened").into_keys()), ["note"]);
+    assert!(matches!(schemas.validate("Opened", "", br#"{"note":"a"}"#), Verdict::Fits));
+    let refused = schemas.validate("Opened", "", br#"{"note":null}"#);
+    assert!(
+        matches!(refused, Verdict::Misfit(why) if why.starts_with("/note is not a string in schema 1 of WalletOpened"))
+    );
+}
+
+#[test]
+fn the_alternatives_of_a_union_are_compared_by_their_tags_in_every_mode() {
+    let payment = |of_card: Value| {
+        let alternative =
+            |tag, status| json!({"properties": {"by": {"const": tag}, "status": {"enum": status}}});
+        let alternatives =
+            [alternative("card", of_card), alternative("bank", json!(["paid", "pending", "failed"]))];
+        json!({"properties": {"pay": {"anyOf": alternatives}}}).to_string()
+    };
+    let mut schemas = Schemas::default();
+    schemas.add("T", &payment(json!(["paid", "failed"])), true).unwrap();
+    schemas.add("T", &payment(json!(["paid", "pending", "failed"])), true).unwrap();
+    assert_eq!(Vec::from_iter(schemas.disagreements("T").into_keys()), ["pay.status"]);
+}
+
+#[test]
+fn schemas_with_different_version_numbers_do_not_bind_each_other() {
+    let versions = [(json!({"const": 1}), true), (json!({"const": 2}), true)];
+    assert_eq!([1, 2].map(|version| objection(&versions, &json!(version))), ["", ""]);
 }

@@ -20,6 +20,7 @@ pub mod backfill;
 pub mod definition;
 pub mod encoding;
 pub(crate) mod entry;
+mod moment;
 pub mod orphans;
 pub(crate) mod plan;
 pub(crate) mod progress;

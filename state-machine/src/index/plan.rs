@@ -11,6 +11,7 @@ use tidemark_storage::{EventId, KeyRange, Read, tables};
 use super::{
     BoundaryIndexes, IndexField, ValueType,
     entry::{MANY, TYPICAL_LENGTH, created_prefix, is_one_value, put_value},
+    moment::is_one_moment,
     progress::{IndexProgress, Progress},
     spans::{Span, equal_values, is_bound, is_prefix, spans},
     values::{Multiplicity, followed_by},
@@ -309,7 +310,10 @@ fn bind(criterion: &Criterion, index: &Usable, nth: usize) -> Option<(Bound, boo
         if tags.is_empty() && spans.is_none() {
             return None;
         }
-        let strength = EQUAL_STRENGTH * tags.len() + spans.as_ref().map_or(0, |spans| spans.bounds);
+        let of_bounds = spans
+            .as_ref()
+            .map_or(0, |spans| if is_one_moment(&bounds) { EQUAL_STRENGTH } else { spans.bounds });
+        let strength = EQUAL_STRENGTH * tags.len() + of_bounds;
         let spans = spans.map_or_else(|| vec![Span::default()], |spans| spans.spans);
         let ranges = places.iter().flat_map(|place| spans.iter().map(move |span| range(place, span)));
         let ranges = ranges.chain(many.map(|many| range(&many, &Span::default()))).collect();

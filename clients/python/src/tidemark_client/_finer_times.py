@@ -13,6 +13,7 @@ from tidemark_client._tasks import logger
 
 _FINER = r"T\d\d:\d\d:\d\d\.\d{6}0*[1-9]"
 _FINER_TEXT = re.compile(_FINER)
+_STORED = re.compile(r"\d{4}-\d\d-\d\dT[\d:]{8}\.\d{9}Z")
 has_finer_time = re.compile(_FINER.encode()).search
 
 
@@ -31,8 +32,19 @@ def bounds_of(field: StoredField, value: object) -> tuple[str, str] | None:
     return first, _with_nanoseconds(str(stored_scalar(value)), 499)
 
 
+def is_one_time(first: str, last: str) -> bool:
+    """Whether `bounds_of` gives these two for some time."""
+    if not (_STORED.fullmatch(first) and _STORED.fullmatch(last)):
+        return False
+    try:
+        distance = datetime.fromisoformat(last) - datetime.fromisoformat(first)
+    except ValueError:
+        return False
+    return (first[-4:], last[-4:], distance) in [("000Z", "999Z", timedelta()), ("500Z", "499Z", timedelta.resolution)]
+
+
 def prefixes_within(bounds: tuple[str, str]) -> list[str]:
-    """For an array, in which two elements could each meet one end of a range."""
+    """The same times without a range, of which two elements of an array could each meet one end."""
     first, last = (bound[:-4] for bound in bounds)
     if bounds[1].endswith("999Z"):
         return [last]

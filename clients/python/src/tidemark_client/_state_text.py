@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from tidemark_client._json import is_pydantic, is_record
+from tidemark_client._timespan import Timespan
 
 
 def encode_state(state: object, order: Any = None) -> bytes:
@@ -33,6 +34,8 @@ def _with_sorted_keys(value: Any) -> object:
 
 
 def _dump_model(value: Any) -> object:
+    if isinstance(value, Timespan):
+        return value.nanoseconds
     if not is_record(type(value)):
         raise TypeError(f"the state of a cached model cannot hold {type(value).__name__}: use a dataclass")
     return value.model_dump(by_alias=True, round_trip=True)

@@ -5,11 +5,12 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache, reduce
+from itertools import pairwise
 from typing import Any, TypeAlias
 from uuid import UUID
 
 from tidemark_client._fields import Field, Name, fields_of
-from tidemark_client._finer_times import bounds_of, prefixes_within
+from tidemark_client._finer_times import bounds_of, is_one_time, prefixes_within
 from tidemark_client._json import is_record
 from tidemark_client._operand import NeverMatches, Operand, holds, number_in, operand_of
 from tidemark_client._query import Tag, check_alternatives, negated, text_of
@@ -45,8 +46,16 @@ def both(left: Alternatives, right: Alternatives) -> Alternatives:
 
 
 def negation(alternatives: Alternatives) -> Alternatives:
-    opposites: list[Alternatives] = [[(negated(tag),) for tag in tags] for tags in alternatives]
-    return reduce(both, opposites, ALWAYS)
+    return reduce(both, map(_opposites, alternatives), ALWAYS)
+
+
+def _opposites(tags: tuple[Tag, ...]) -> Alternatives:
+    """The two ends of one time give one alternative, or each further `!=` would double them."""
+    for at, ((name, how, first), (other, other_how, last)) in enumerate(pairwise(tags)):
+        if (other, how, other_how) == (name, "gte", "lte") and is_one_time(first, last):
+            outside = tuple((name, "not prefix", prefix) for prefix in prefixes_within((first, last)))
+            return [outside, *_opposites(tags[:at] + tags[at + 2 :])]
+    return [(negated(tag),) for tag in tags]
 
 
 def stored_names(field: StoredField) -> list[Name]:
@@ -57,6 +66,8 @@ def stored_names(field: StoredField) -> list[Name]:
 
 
 def _translate(cls: type, field: StoredField, how: str, value: Any) -> Alternatives:
+    if isinstance(value, bytes) and field.is_plain:
+        raise Untranslatable("bytes are stored in base64")
     operand = operand_of(field, how, value)
     if isinstance(operand.stored, dict) and _is_stored_by_field(field, value, operand.stored):
         path = tuple(step.name for step in field.steps)

@@ -13,7 +13,7 @@ const RENAME: &str = r#"echo '{"Captured": {"x-formerly": ["Paid"], "required": 
 }}}' | tidemark type declare b -"#;
 
 fn pay(order: &str) -> String {
-    format!("tidemark put b Paid ref={order} --expect 'none: @type=Paid and ref={order}'")
+    format!("tidemark put b Paid ref={order} inbox=a --expect 'none: @type=Paid and ref={order}'")
 }
 
 fn deadline(order: &str) -> String {
@@ -174,7 +174,7 @@ async fn a_declaration_warns_of_what_it_means_for_older_releases() {
     shell.prints(&line(narrower), "an x-stored-as for ref, which also binds older releases").await;
     shell
         .fails(
-            &line("tidemark put b Paid order=c; tidemark type withdraw b Captured 1"),
+            &line("tidemark put b Paid order=c inbox=a; tidemark type withdraw b Captured 1"),
             "no other schema has order of Paid",
         )
         .await;
