@@ -127,6 +127,7 @@ fn show(found: &GetBoundaryResponse, holds: &[Hold], output: Output) -> Result<(
         json["holds"] = holds.iter().map(retention::hold_json).collect();
         if let Some(limits) = &boundary.quota {
             json["quota"] = quota::as_json(limits);
+            json["quota_bytes"] = held.quota_bytes.max(held.bytes).into();
         }
         return output.json(&json);
     }
@@ -167,6 +168,9 @@ fn show(found: &GetBoundaryResponse, holds: &[Hold], output: Output) -> Result<(
     row("idempotency", duration_ms(retention_ms(definition.idempotency_retention_ms)));
     if let Some(limits) = &boundary.quota {
         row("quota", quota::shown(limits));
+        if limits.stored_bytes > 0 {
+            row("quota used", crate::output::bytes(held.quota_bytes.max(held.bytes)));
+        }
     }
     row("incarnation", boundary.incarnation.to_string());
     table.print(&output)

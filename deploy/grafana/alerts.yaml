@@ -132,6 +132,10 @@ groups:
         expr: tidemark_retention_held_seconds > 3600
         annotations:
           summary: A hold keeps a boundary above its limit. `tidemark boundary show` lists all holds.
+      - alert: TidemarkQuotaFillsUp
+        expr: tidemark_quota_used_ratio >= 0.9
+        annotations:
+          summary: A boundary is near its storage quota, or refuses appends. Raise it with `tidemark boundary quota`.
       - alert: TidemarkEventsFitNoSchema
         expr: increase(tidemark_schema_misfits_total[15m]) > 0
         annotations:

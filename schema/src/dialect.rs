@@ -133,7 +133,9 @@ pub fn declared_form(text: &str) -> Result<String, InvalidSchema> {
         && let Json::Object(mut members) = parse(&text)?
     {
         members.push((MARKER.into(), Json::Boolean(true)));
-        return canonical(&Json::Object(members).to_string());
+        let marked = canonical(&Json::Object(members).to_string())?;
+        // Only now are the subschemas of those keywords compiled.
+        return inspect(&marked, false).map(|_| marked);
     }
     Ok(text)
 }
@@ -142,7 +144,15 @@ pub fn declared_form(text: &str) -> Result<String, InvalidSchema> {
 /// what declaring it anew would change.
 pub fn warnings(text: &str, is_new: bool, is_legacy: bool) -> Vec<String> {
     let is_suspect = is_new || MARKED.iter().any(|key| text.contains(key));
-    let Some(Ok((schema, ignored))) = is_suspect.then(|| inspect(text, is_legacy)) else { return Vec::new() };
+    let (schema, ignored) = match is_suspect.then(|| inspect(text, is_legacy)) {
+        None => return Vec::new(),
+        Some(Ok(inspected)) => inspected,
+        Some(Err(why)) => {
+            return vec![format!(
+                "ignores nullable, dependencies and x-stored-as, because it has a mistake ({why}): correct it, and retire this one"
+            )];
+        }
+    };
     let is_marked = parse(text).is_ok_and(|root| Dialect::of(&root, is_legacy).is_marked);
     let (mut warnings, mut others) = (Vec::new(), Vec::new());
     for (key, pointer) in ignored.places {

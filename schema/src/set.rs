@@ -30,6 +30,8 @@ pub struct Schemas {
     pub(crate) renamed: BTreeSet<String>,
     pub(crate) is_legacy: bool,
     is_strict: bool,
+    /// The schemas that are added now are not stored yet.
+    adds_new: bool,
     patterns: Patterns,
     text_bytes: usize,
 }
@@ -123,6 +125,11 @@ impl Schemas {
         self.insert(event_type, text, true, Some(number))
     }
 
+    /// The schemas that are added from now on are about to be stored, so the rules of earlier releases excuse no mistake in them.
+    pub fn begin_new(&mut self) {
+        self.adds_new = true;
+    }
+
     fn insert(
         &mut self,
         event_type: &str,
@@ -130,9 +137,11 @@ impl Schemas {
         is_accepted: bool,
         binding: Option<u32>,
     ) -> Result<(), InvalidSchema> {
-        // An earlier release may have stored our later keywords as annotations. `declared_form` checks them in new schemas.
-        let schema = compile(text, &mut self.patterns, self.is_legacy, None)
-            .or_else(|why| compile(text, &mut self.patterns, true, None).map_err(|_| why))?;
+        let schema = match compile(text, &mut self.patterns, self.is_legacy, None) {
+            // An earlier release may have stored our later keywords as annotations.
+            Err(why) if !self.adds_new => compile(text, &mut self.patterns, true, None).map_err(|_| why)?,
+            compiled => compiled?,
+        };
         let schema = Arc::new(Schema { event_type: event_type.to_owned(), is_accepted, binding, ..schema });
         if schema.has_former_fields || !schema.former_types.is_empty() {
             self.renamed.extend(schema.former_types.iter().chain([&schema.event_type]).cloned());

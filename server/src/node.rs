@@ -291,6 +291,7 @@ impl Node {
         };
         let metrics = Arc::new(Metrics::new(sources, client_environment.clone()));
         api.set_diagnostics(diagnostics::of(&config, Arc::downgrade(&metrics)));
+        api.set_usage(resources::usage::of_process());
 
         if let Some(source) = nats {
             let parts = relay::Parts {

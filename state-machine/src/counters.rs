@@ -19,9 +19,16 @@ pub struct Counters {
     pub scheduled: u64,
     /// The bytes of those, as far as they were scheduled or upgraded from feature level 14 on.
     pub scheduled_bytes: u64,
+    /// Bytes of conditions, idempotency keys, tracked sources and other imported rows, as far as they were stored from feature level 31 on.
+    pub other_bytes: u64,
 }
 
 impl Counters {
+    /// What counts against the boundary's storage quota.
+    pub fn quota_bytes(self) -> u64 {
+        self.bytes + self.other_bytes
+    }
+
     /// Takes out an event whose schedule row has the value `size`.
     pub(crate) fn unschedule(&mut self, size: &[u8]) -> Result<(), Fault> {
         self.scheduled -= 1;
@@ -37,6 +44,7 @@ impl Counters {
             bytes: self.bytes,
             scheduled: self.scheduled,
             scheduled_bytes: self.scheduled_bytes,
+            other_bytes: self.other_bytes,
         }
         .encode_to_vec()
     }
@@ -52,6 +60,7 @@ pub fn total(source: &(impl Read + ?Sized)) -> Result<Counters, Fault> {
                 total.bytes += counters.bytes;
                 total.scheduled += counters.scheduled;
                 total.scheduled_bytes += counters.scheduled_bytes;
+                total.other_bytes += counters.other_bytes;
                 ControlFlow::Continue(())
             }
             Err(error) => {
@@ -78,5 +87,6 @@ fn decode(physical: &[u8], row: &[u8]) -> Result<Counters, Fault> {
         bytes: row.bytes,
         scheduled: row.scheduled,
         scheduled_bytes: row.scheduled_bytes,
+        other_bytes: row.other_bytes,
     })
 }

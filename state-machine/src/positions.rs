@@ -222,3 +222,17 @@ pub(crate) fn place_from_record(position: Option<record::Position>) -> Result<Po
     let position = position_from_record(position.ok_or(Malformed::Reader)?);
     if position >= Position::START { Ok(position) } else { Err(Malformed::Reader) }
 }
+
+/// The number of positions that a boundary stores, but at most `most`.
+pub fn count(source: &(impl Read + ?Sized), boundary: BoundaryHash, most: usize) -> Result<usize, Fault> {
+    let mut count = 0;
+    source.scan(
+        &tables::boundary_range(tables::POSITIONS, boundary),
+        Direction::Ascending,
+        &mut |_, _| {
+            count += 1;
+            if count < most { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        },
+    )?;
+    Ok(count)
+}

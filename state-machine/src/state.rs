@@ -14,7 +14,7 @@ use tidemark_storage::{
 
 use crate::{
     boundary::Boundary,
-    command::{FEATURE_LEVEL_PREVIEWS, FEATURE_LEVEL_RETENTION},
+    command::{FEATURE_LEVEL_PREVIEWS, FEATURE_LEVEL_QUOTAS, FEATURE_LEVEL_RETENTION},
     counters::{self, Counters},
     fault::Fault,
     first_format,
@@ -353,6 +353,26 @@ impl<'a> State<'a> {
         counters.bytes = counters.bytes + after as u64 - before as u64;
         if is_scheduled {
             counters.scheduled_bytes = counters.scheduled_bytes + after as u64 - before as u64;
+        }
+        Ok(())
+    }
+
+    /// Counts a row of `boundary` that is no event, and whose size changes. A row that does not exist has the size 0.
+    ///
+    /// The row may be older than this count, or its boundary may have lost its counters already, so the count stops at 0 and is not written then.
+    pub(crate) fn count_other(
+        &mut self,
+        boundary: BoundaryHash,
+        before: usize,
+        after: usize,
+    ) -> Result<(), Fault> {
+        if self.cache.feature_level < FEATURE_LEVEL_QUOTAS {
+            return Ok(());
+        }
+        let counted = self.counters(boundary)?.other_bytes;
+        let changed = (counted + after as u64).saturating_sub(before as u64);
+        if changed != counted {
+            self.counters_of(boundary)?.other_bytes = changed;
         }
         Ok(())
     }

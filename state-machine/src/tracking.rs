@@ -30,11 +30,23 @@ pub(crate) fn advance(
     boundary: BoundaryHash,
     tracking: &Tracking,
 ) -> Result<(), Fault> {
-    state.overlay.put(tables::tracking_key(boundary, &tracking.source), encode_u64(tracking.position));
+    let is_new = position(&state.overlay, boundary, &tracking.source)?.is_none();
+    let key = tables::tracking_key(boundary, &tracking.source);
+    if is_new {
+        state.count_other(boundary, 0, row_bytes(&key))?;
+    }
+    state.overlay.put(key, encode_u64(tracking.position));
     if let Some((alias, at)) = tracking.alias.as_deref()
         && position(&state.overlay, boundary, alias)?.is_none()
     {
-        state.overlay.put(tables::tracking_key(boundary, alias), encode_u64(*at));
+        let key = tables::tracking_key(boundary, alias);
+        state.count_other(boundary, 0, row_bytes(&key))?;
+        state.overlay.put(key, encode_u64(*at));
     }
     Ok(())
+}
+
+/// What the source with this key counts against a quota.
+pub(crate) fn row_bytes(key: &[u8]) -> usize {
+    key.len() + size_of::<u64>()
 }

@@ -46,6 +46,10 @@ pub async fn run(api: &dyn Api, args: QuotaArgs, output: Output) -> Result<(), C
             tidemark_client::Error::Api(tidemark_client::ApiError::PermissionDenied { .. }) => {
                 CliError::from(error).advise("give all three limits")
             }
+            tidemark_client::Error::Api(tidemark_client::ApiError::BoundaryUnknown { .. }) => {
+                CliError::from(error)
+                    .advise("to change the quota that a deleted boundary has left, give all three limits")
+            }
             error => error.into(),
         });
         found?.boundary.and_then(|boundary| boundary.quota).unwrap_or_default()

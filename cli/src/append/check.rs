@@ -48,11 +48,7 @@ pub async fn run(
     if options.scope.has_marks() && !is_one_append {
         (options.text_mark, options.earlier) = origin::look_up(destination, input, options).await?;
     }
-    let max_event_bytes = patiently(options.patience, || destination.max_event_bytes()).await.0?;
-    let limits = Limits {
-        max_event_bytes: max_event_bytes.unwrap_or(Limits::DEFAULT.max_event_bytes),
-        ..Limits::DEFAULT
-    };
+    let limits = super::limits::of_node(destination, options).await?;
     let bar = output::progress(None, "events")
         .with_message("checking")
         .with_finish(indicatif::ProgressFinish::AndClear);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tidemark_client::{Client, Error, SaveRequest};
 use tidemark_proto::v1::{
-    GetEventsRequest, GetEventsResponse, GetTrackingRequest, Index, ListIndexesRequest, RefusedEvent,
+    GetEventsRequest, GetEventsResponse, GetTrackingRequest, Index, Limits, ListIndexesRequest, RefusedEvent,
     SaveEventsRequest, SchemaMode, Tracking, ValidateEventsRequest, WriteResult,
 };
 use tokio::time::{Instant, sleep};
@@ -26,8 +26,8 @@ pub trait Destination: Send + Sync {
     async fn read(&self, request: GetEventsRequest) -> Result<GetEventsResponse, Error>;
     /// The indexes that were created on request.
     async fn indexes(&self, boundary: &str) -> Result<Vec<Index>, Error>;
-    /// The node's limit, if it tells it.
-    async fn max_event_bytes(&self) -> Result<Option<u64>, Error> {
+    /// The node's limits, if it tells them.
+    async fn limits(&self) -> Result<Option<Limits>, Error> {
         Ok(None)
     }
     /// Whether the schemas refuse events.
@@ -60,8 +60,8 @@ impl Destination for Client {
         self.list_indexes(ListIndexesRequest { boundary: boundary.to_owned(), ..Default::default() }).await
     }
 
-    async fn max_event_bytes(&self) -> Result<Option<u64>, Error> {
-        Ok(self.server_info().await?.limits.map(|limits| limits.max_event_bytes))
+    async fn limits(&self) -> Result<Option<Limits>, Error> {
+        Ok(self.server_info().await?.limits)
     }
 
     async fn enforces_schemas(&self, boundary: &str) -> Result<bool, Error> {

@@ -10,6 +10,7 @@ pub mod fuzzing;
 mod identity;
 mod import;
 mod input;
+mod limits;
 mod origin;
 mod plan;
 mod preview;

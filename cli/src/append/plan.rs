@@ -3,6 +3,7 @@
 use futures::future::OptionFuture;
 use tidemark_client::Error;
 use tidemark_proto::v1::{EventToSave, Tracking, ValidateEventsRequest};
+use tidemark_server::config::limits::Limits;
 
 use super::{
     ImportOptions,
@@ -10,6 +11,7 @@ use super::{
     entries::{Entries, Entry, Invalid, MAX_BATCH_BYTES},
     identity::{Chain, MARKED_EVENTS_MAX, Scope, marked_events},
     input::Prefix,
+    limits,
     origin::Earlier,
     stored_ids::{Stored, StoredIds},
     tally::{LeftOut, Lines},
@@ -49,6 +51,7 @@ pub struct Planner<'a> {
     has_known_beginning: bool,
     stored_ids: Option<StoredIds>,
     enforces_schemas: Option<bool>,
+    limits: Option<Limits>,
     text_mark: Option<Tracking>,
     is_rehearsal: bool,
 }
@@ -72,6 +75,7 @@ impl<'a> Planner<'a> {
             has_known_beginning: false,
             stored_ids: None,
             enforces_schemas: None,
+            limits: None,
             text_mark: options.text_mark.clone(),
             is_rehearsal: false,
         }
@@ -203,8 +207,12 @@ impl<'a> Planner<'a> {
 
     async fn unknown(&mut self, first: blake3::Hash, forks: u32) -> Result<Batch, CliError> {
         let (name, is_growth) = (self.chain.mark_name(first, forks), self.chain.has_events() && forks == 0);
-        let events =
-            self.entries.peek(self.options.batch.min(MARKED_EVENTS_MAX), MAX_BATCH_BYTES).await?.len();
+        let limits = match &self.limits {
+            Some(known) => known,
+            None => &*self.limits.insert(limits::of_node(self.destination, self.options).await?),
+        };
+        let wanted = self.entries.peek(self.options.batch.min(MARKED_EVENTS_MAX), MAX_BATCH_BYTES).await?;
+        let events = limits::fitting(wanted, &self.options.boundary, limits);
         let mut batch = batch_of(self.pass(events));
         let is_decided_by_ids = self.leave_out_stored(&mut batch).await?;
         let may_repeat = !is_growth || batch.left_out.reused_ids != Lines::default();

@@ -768,7 +768,10 @@ type BoundaryStatistics struct {
 	// Number of consumer groups.
 	Groups uint64 `protobuf:"varint,5,opt,name=groups,proto3" json:"groups,omitempty"`
 	// Number of scheduled events. It may include events that happened a moment ago.
-	Scheduled     uint64 `protobuf:"varint,6,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	Scheduled uint64 `protobuf:"varint,6,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	// What counts against `Quota.stored_bytes`: the events, and the conditions, idempotency keys and tracked sources of their saves.
+	// 0 from a node of an earlier release, where that is `bytes`.
+	QuotaBytes    uint64 `protobuf:"varint,7,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -841,6 +844,13 @@ func (x *BoundaryStatistics) GetGroups() uint64 {
 func (x *BoundaryStatistics) GetScheduled() uint64 {
 	if x != nil {
 		return x.Scheduled
+	}
+	return 0
+}
+
+func (x *BoundaryStatistics) GetQuotaBytes() uint64 {
+	if x != nil {
+		return x.QuotaBytes
 	}
 	return 0
 }
@@ -1281,8 +1291,9 @@ func (x *SetQuotaRequest) GetQuota() *Quota {
 }
 
 type SetQuotaResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Boundary      *Boundary              `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Absent if the name has kept its quota after its boundary was deleted.
+	Boundary      *Boundary `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1837,14 +1848,16 @@ const file_tidemark_v1_boundaries_proto_rawDesc = "" +
 	"\bboundary\x18\x01 \x01(\v2\x15.tidemark.v1.BoundaryR\bboundary\x12?\n" +
 	"\n" +
 	"statistics\x18\x02 \x01(\v2\x1f.tidemark.v1.BoundaryStatisticsR\n" +
-	"statistics\"\xf2\x01\n" +
+	"statistics\"\x93\x02\n" +
 	"\x12BoundaryStatistics\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12<\n" +
 	"\x0efirst_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\rfirstPosition\x12:\n" +
 	"\rlast_position\x18\x04 \x01(\v2\x15.tidemark.v1.PositionR\flastPosition\x12\x16\n" +
 	"\x06groups\x18\x05 \x01(\x04R\x06groups\x12\x1c\n" +
-	"\tscheduled\x18\x06 \x01(\x04R\tscheduled\"+\n" +
+	"\tscheduled\x18\x06 \x01(\x04R\tscheduled\x12\x1f\n" +
+	"\vquota_bytes\x18\a \x01(\x04R\n" +
+	"quotaBytes\"+\n" +
 	"\x15DeleteBoundaryRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"c\n" +
 	"\x16DeleteBoundaryResponse\x121\n" +

@@ -45,7 +45,8 @@ type BoundariesClient interface {
 	DeleteBoundary(ctx context.Context, in *DeleteBoundaryRequest, opts ...grpc.CallOption) (*DeleteBoundaryResponse, error)
 	// Provisions a FAILED boundary again, and returns as CreateBoundary does.
 	RetryBoundary(ctx context.Context, in *RetryBoundaryRequest, opts ...grpc.CallOption) (*RetryBoundaryResponse, error)
-	// Limits what a boundary takes. A save beyond the quota gets LIMIT_EXCEEDED and may be repeated after a pause.
+	// Limits what a boundary takes, and any later one of its name. A save beyond the quota gets LIMIT_EXCEEDED and may be
+	// repeated after a pause.
 	SetQuota(ctx context.Context, in *SetQuotaRequest, opts ...grpc.CallOption) (*SetQuotaResponse, error)
 	// Changes a boundary's description or retention. A change that needs `confirm` and lacks it only reports what it would remove.
 	ChangeBoundary(ctx context.Context, in *ChangeBoundaryRequest, opts ...grpc.CallOption) (*ChangeBoundaryResponse, error)
@@ -157,7 +158,8 @@ type BoundariesServer interface {
 	DeleteBoundary(context.Context, *DeleteBoundaryRequest) (*DeleteBoundaryResponse, error)
 	// Provisions a FAILED boundary again, and returns as CreateBoundary does.
 	RetryBoundary(context.Context, *RetryBoundaryRequest) (*RetryBoundaryResponse, error)
-	// Limits what a boundary takes. A save beyond the quota gets LIMIT_EXCEEDED and may be repeated after a pause.
+	// Limits what a boundary takes, and any later one of its name. A save beyond the quota gets LIMIT_EXCEEDED and may be
+	// repeated after a pause.
 	SetQuota(context.Context, *SetQuotaRequest) (*SetQuotaResponse, error)
 	// Changes a boundary's description or retention. A change that needs `confirm` and lacks it only reports what it would remove.
 	ChangeBoundary(context.Context, *ChangeBoundaryRequest) (*ChangeBoundaryResponse, error)

@@ -1106,8 +1106,10 @@ type MemberInfo struct {
 	OldCommittedIndex uint64 `protobuf:"varint,52,opt,name=old_committed_index,json=oldCommittedIndex,proto3" json:"old_committed_index,omitempty"`
 	// It has `archive.superseded = "serve"`, so a promotion or a take-over does not stop it.
 	ServesIfSuperseded bool `protobuf:"varint,53,opt,name=serves_if_superseded,json=servesIfSuperseded,proto3" json:"serves_if_superseded,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The boundaries that have used at least nine tenths of their storage quota, the fullest first; at most 16. Only the leader reports them.
+	FillingQuotas []*QuotaUse `protobuf:"bytes,54,rep,name=filling_quotas,json=fillingQuotas,proto3" json:"filling_quotas,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MemberInfo) Reset() {
@@ -1511,6 +1513,75 @@ func (x *MemberInfo) GetServesIfSuperseded() bool {
 	return false
 }
 
+func (x *MemberInfo) GetFillingQuotas() []*QuotaUse {
+	if x != nil {
+		return x.FillingQuotas
+	}
+	return nil
+}
+
+type QuotaUse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	// As `BoundaryStatistics.quota_bytes`.
+	UsedBytes uint64 `protobuf:"varint,2,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	// `Quota.stored_bytes`.
+	AllowedBytes  uint64 `protobuf:"varint,3,opt,name=allowed_bytes,json=allowedBytes,proto3" json:"allowed_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaUse) Reset() {
+	*x = QuotaUse{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaUse) ProtoMessage() {}
+
+func (x *QuotaUse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaUse.ProtoReflect.Descriptor instead.
+func (*QuotaUse) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *QuotaUse) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *QuotaUse) GetUsedBytes() uint64 {
+	if x != nil {
+		return x.UsedBytes
+	}
+	return 0
+}
+
+func (x *QuotaUse) GetAllowedBytes() uint64 {
+	if x != nil {
+		return x.AllowedBytes
+	}
+	return 0
+}
+
 type Replication struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How long the leader has had the oldest entry that the member lacks, at least. 0: it lacks none.
@@ -1535,7 +1606,7 @@ type Replication struct {
 
 func (x *Replication) Reset() {
 	*x = Replication{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1618,7 @@ func (x *Replication) String() string {
 func (*Replication) ProtoMessage() {}
 
 func (x *Replication) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[14]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1631,7 @@ func (x *Replication) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replication.ProtoReflect.Descriptor instead.
 func (*Replication) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Replication) GetWaitMs() uint64 {
@@ -1633,7 +1704,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1645,7 +1716,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[15]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1658,7 +1729,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Operation) GetWhat() string {
@@ -1697,7 +1768,7 @@ type CostlyCondition struct {
 
 func (x *CostlyCondition) Reset() {
 	*x = CostlyCondition{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1780,7 @@ func (x *CostlyCondition) String() string {
 func (*CostlyCondition) ProtoMessage() {}
 
 func (x *CostlyCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[16]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1793,7 @@ func (x *CostlyCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CostlyCondition.ProtoReflect.Descriptor instead.
 func (*CostlyCondition) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CostlyCondition) GetBoundary() string {
@@ -1756,7 +1827,7 @@ type CompareReplicasRequest struct {
 
 func (x *CompareReplicasRequest) Reset() {
 	*x = CompareReplicasRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1839,7 @@ func (x *CompareReplicasRequest) String() string {
 func (*CompareReplicasRequest) ProtoMessage() {}
 
 func (x *CompareReplicasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[17]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +1852,7 @@ func (x *CompareReplicasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareReplicasRequest.ProtoReflect.Descriptor instead.
 func (*CompareReplicasRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CompareReplicasRequest) GetTimeoutMs() uint32 {
@@ -1802,7 +1873,7 @@ type CompareReplicasResponse struct {
 
 func (x *CompareReplicasResponse) Reset() {
 	*x = CompareReplicasResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1814,7 +1885,7 @@ func (x *CompareReplicasResponse) String() string {
 func (*CompareReplicasResponse) ProtoMessage() {}
 
 func (x *CompareReplicasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[18]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1827,7 +1898,7 @@ func (x *CompareReplicasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareReplicasResponse.ProtoReflect.Descriptor instead.
 func (*CompareReplicasResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CompareReplicasResponse) GetEqual() bool {
@@ -1858,7 +1929,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1870,7 +1941,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[19]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1883,7 +1954,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReplicaDigest) GetNodeId() uint64 {
@@ -1929,7 +2000,7 @@ type GetActivityRequest struct {
 
 func (x *GetActivityRequest) Reset() {
 	*x = GetActivityRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2012,7 @@ func (x *GetActivityRequest) String() string {
 func (*GetActivityRequest) ProtoMessage() {}
 
 func (x *GetActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[20]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2025,7 @@ func (x *GetActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivityRequest.ProtoReflect.Descriptor instead.
 func (*GetActivityRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 type GetActivityResponse struct {
@@ -1963,13 +2034,17 @@ type GetActivityResponse struct {
 	Minutes []*ActivityMinute `protobuf:"bytes,1,rep,name=minutes,proto3" json:"minutes,omitempty"`
 	// Members that did not respond, or whose release does not count.
 	MissingNodeIds []uint64 `protobuf:"varint,2,rep,packed,name=missing_node_ids,json=missingNodeIds,proto3" json:"missing_node_ids,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Those with recent saves that the caller may list, ascending by name. Each member counts at most 10,000.
+	Boundaries []*BoundaryActivity `protobuf:"bytes,3,rep,name=boundaries,proto3" json:"boundaries,omitempty"`
+	// Those that responded, unless their release does not report it.
+	Members       []*MemberUsage `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetActivityResponse) Reset() {
 	*x = GetActivityResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1981,7 +2056,7 @@ func (x *GetActivityResponse) String() string {
 func (*GetActivityResponse) ProtoMessage() {}
 
 func (x *GetActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[21]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1994,7 +2069,7 @@ func (x *GetActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivityResponse.ProtoReflect.Descriptor instead.
 func (*GetActivityResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetActivityResponse) GetMinutes() []*ActivityMinute {
@@ -2009,6 +2084,144 @@ func (x *GetActivityResponse) GetMissingNodeIds() []uint64 {
 		return x.MissingNodeIds
 	}
 	return nil
+}
+
+func (x *GetActivityResponse) GetBoundaries() []*BoundaryActivity {
+	if x != nil {
+		return x.Boundaries
+	}
+	return nil
+}
+
+func (x *GetActivityResponse) GetMembers() []*MemberUsage {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+type BoundaryActivity struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Boundary string                 `protobuf:"bytes,1,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	// An estimate of the events that were saved in the last minute.
+	EventsPerMinute uint64 `protobuf:"varint,2,opt,name=events_per_minute,json=eventsPerMinute,proto3" json:"events_per_minute,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *BoundaryActivity) Reset() {
+	*x = BoundaryActivity{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BoundaryActivity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BoundaryActivity) ProtoMessage() {}
+
+func (x *BoundaryActivity) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BoundaryActivity.ProtoReflect.Descriptor instead.
+func (*BoundaryActivity) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *BoundaryActivity) GetBoundary() string {
+	if x != nil {
+		return x.Boundary
+	}
+	return ""
+}
+
+func (x *BoundaryActivity) GetEventsPerMinute() uint64 {
+	if x != nil {
+		return x.EventsPerMinute
+	}
+	return 0
+}
+
+// What the process of a member takes from its machine.
+type MemberUsage struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	NodeId uint64                 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// Its resident memory. 0: the system does not tell.
+	MemoryBytes uint64 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	// The processor time that it has used in the last `elapsed_ms`, which reach back to an earlier request or to its start.
+	ProcessorMs   uint64 `protobuf:"varint,3,opt,name=processor_ms,json=processorMs,proto3" json:"processor_ms,omitempty"`
+	ElapsedMs     uint64 `protobuf:"varint,4,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberUsage) Reset() {
+	*x = MemberUsage{}
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberUsage) ProtoMessage() {}
+
+func (x *MemberUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberUsage.ProtoReflect.Descriptor instead.
+func (*MemberUsage) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *MemberUsage) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *MemberUsage) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *MemberUsage) GetProcessorMs() uint64 {
+	if x != nil {
+		return x.ProcessorMs
+	}
+	return 0
+}
+
+func (x *MemberUsage) GetElapsedMs() uint64 {
+	if x != nil {
+		return x.ElapsedMs
+	}
+	return 0
 }
 
 type ActivityMinute struct {
@@ -2027,7 +2240,7 @@ type ActivityMinute struct {
 
 func (x *ActivityMinute) Reset() {
 	*x = ActivityMinute{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2252,7 @@ func (x *ActivityMinute) String() string {
 func (*ActivityMinute) ProtoMessage() {}
 
 func (x *ActivityMinute) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[22]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2265,7 @@ func (x *ActivityMinute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityMinute.ProtoReflect.Descriptor instead.
 func (*ActivityMinute) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ActivityMinute) GetStartMs() uint64 {
@@ -2094,7 +2307,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2319,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[23]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2332,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DrainRequest) GetNodeId() uint64 {
@@ -2146,7 +2359,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2158,7 +2371,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[24]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2171,7 +2384,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DrainResponse) GetWaitingFor() string {
@@ -2195,7 +2408,7 @@ type ListConnectionsRequest struct {
 
 func (x *ListConnectionsRequest) Reset() {
 	*x = ListConnectionsRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2420,7 @@ func (x *ListConnectionsRequest) String() string {
 func (*ListConnectionsRequest) ProtoMessage() {}
 
 func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[25]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2433,7 @@ func (x *ListConnectionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsRequest.ProtoReflect.Descriptor instead.
 func (*ListConnectionsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListConnectionsRequest) GetNodeId() uint64 {
@@ -2256,7 +2469,7 @@ type ListConnectionsResponse struct {
 
 func (x *ListConnectionsResponse) Reset() {
 	*x = ListConnectionsResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2481,7 @@ func (x *ListConnectionsResponse) String() string {
 func (*ListConnectionsResponse) ProtoMessage() {}
 
 func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[26]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2494,7 @@ func (x *ListConnectionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnectionsResponse.ProtoReflect.Descriptor instead.
 func (*ListConnectionsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListConnectionsResponse) GetConnections() []*ClientConnection {
@@ -2320,7 +2533,7 @@ type ClientConnection struct {
 
 func (x *ClientConnection) Reset() {
 	*x = ClientConnection{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2332,7 +2545,7 @@ func (x *ClientConnection) String() string {
 func (*ClientConnection) ProtoMessage() {}
 
 func (x *ClientConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[27]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2345,7 +2558,7 @@ func (x *ClientConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientConnection.ProtoReflect.Descriptor instead.
 func (*ClientConnection) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ClientConnection) GetId() uint64 {
@@ -2423,7 +2636,7 @@ type ConnectedReader struct {
 
 func (x *ConnectedReader) Reset() {
 	*x = ConnectedReader{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2435,7 +2648,7 @@ func (x *ConnectedReader) String() string {
 func (*ConnectedReader) ProtoMessage() {}
 
 func (x *ConnectedReader) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[28]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2448,7 +2661,7 @@ func (x *ConnectedReader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectedReader.ProtoReflect.Descriptor instead.
 func (*ConnectedReader) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ConnectedReader) GetBoundary() string {
@@ -2510,7 +2723,7 @@ type GetDiagnosticsRequest struct {
 
 func (x *GetDiagnosticsRequest) Reset() {
 	*x = GetDiagnosticsRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2735,7 @@ func (x *GetDiagnosticsRequest) String() string {
 func (*GetDiagnosticsRequest) ProtoMessage() {}
 
 func (x *GetDiagnosticsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[29]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2748,7 @@ func (x *GetDiagnosticsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiagnosticsRequest.ProtoReflect.Descriptor instead.
 func (*GetDiagnosticsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetDiagnosticsRequest) GetNodeId() uint64 {
@@ -2562,7 +2775,7 @@ type GetDiagnosticsResponse struct {
 
 func (x *GetDiagnosticsResponse) Reset() {
 	*x = GetDiagnosticsResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2574,7 +2787,7 @@ func (x *GetDiagnosticsResponse) String() string {
 func (*GetDiagnosticsResponse) ProtoMessage() {}
 
 func (x *GetDiagnosticsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[30]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2587,7 +2800,7 @@ func (x *GetDiagnosticsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetDiagnosticsResponse.ProtoReflect.Descriptor instead.
 func (*GetDiagnosticsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetDiagnosticsResponse) GetConfiguration() string {
@@ -2646,7 +2859,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2658,7 +2871,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[31]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2671,7 +2884,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ArchiveStatus) GetState() ArchiveState {
@@ -2763,7 +2976,7 @@ type ArchiveWindow struct {
 
 func (x *ArchiveWindow) Reset() {
 	*x = ArchiveWindow{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +2988,7 @@ func (x *ArchiveWindow) String() string {
 func (*ArchiveWindow) ProtoMessage() {}
 
 func (x *ArchiveWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[32]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +3001,7 @@ func (x *ArchiveWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveWindow.ProtoReflect.Descriptor instead.
 func (*ArchiveWindow) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ArchiveWindow) GetTimeline() uint64 {
@@ -2830,7 +3043,7 @@ type StartArchiveRequest struct {
 
 func (x *StartArchiveRequest) Reset() {
 	*x = StartArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2842,7 +3055,7 @@ func (x *StartArchiveRequest) String() string {
 func (*StartArchiveRequest) ProtoMessage() {}
 
 func (x *StartArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[33]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2855,7 +3068,7 @@ func (x *StartArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartArchiveRequest.ProtoReflect.Descriptor instead.
 func (*StartArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *StartArchiveRequest) GetKeepMs() uint64 {
@@ -2914,7 +3127,7 @@ type StartArchiveResponse struct {
 
 func (x *StartArchiveResponse) Reset() {
 	*x = StartArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2926,7 +3139,7 @@ func (x *StartArchiveResponse) String() string {
 func (*StartArchiveResponse) ProtoMessage() {}
 
 func (x *StartArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[34]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2939,7 +3152,7 @@ func (x *StartArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartArchiveResponse.ProtoReflect.Descriptor instead.
 func (*StartArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *StartArchiveResponse) GetStarted() bool {
@@ -3006,7 +3219,7 @@ type StopArchiveRequest struct {
 
 func (x *StopArchiveRequest) Reset() {
 	*x = StopArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3231,7 @@ func (x *StopArchiveRequest) String() string {
 func (*StopArchiveRequest) ProtoMessage() {}
 
 func (x *StopArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[35]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3244,7 @@ func (x *StopArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopArchiveRequest.ProtoReflect.Descriptor instead.
 func (*StopArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 type StopArchiveResponse struct {
@@ -3042,7 +3255,7 @@ type StopArchiveResponse struct {
 
 func (x *StopArchiveResponse) Reset() {
 	*x = StopArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3054,7 +3267,7 @@ func (x *StopArchiveResponse) String() string {
 func (*StopArchiveResponse) ProtoMessage() {}
 
 func (x *StopArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[36]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3067,7 +3280,7 @@ func (x *StopArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopArchiveResponse.ProtoReflect.Descriptor instead.
 func (*StopArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 type FlushArchiveRequest struct {
@@ -3078,7 +3291,7 @@ type FlushArchiveRequest struct {
 
 func (x *FlushArchiveRequest) Reset() {
 	*x = FlushArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3303,7 @@ func (x *FlushArchiveRequest) String() string {
 func (*FlushArchiveRequest) ProtoMessage() {}
 
 func (x *FlushArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[37]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3316,7 @@ func (x *FlushArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushArchiveRequest.ProtoReflect.Descriptor instead.
 func (*FlushArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 type FlushArchiveResponse struct {
@@ -3116,7 +3329,7 @@ type FlushArchiveResponse struct {
 
 func (x *FlushArchiveResponse) Reset() {
 	*x = FlushArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3128,7 +3341,7 @@ func (x *FlushArchiveResponse) String() string {
 func (*FlushArchiveResponse) ProtoMessage() {}
 
 func (x *FlushArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[38]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3141,7 +3354,7 @@ func (x *FlushArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushArchiveResponse.ProtoReflect.Descriptor instead.
 func (*FlushArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FlushArchiveResponse) GetRestorableToMs() uint64 {
@@ -3161,7 +3374,7 @@ type ScrubArchiveRequest struct {
 
 func (x *ScrubArchiveRequest) Reset() {
 	*x = ScrubArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3386,7 @@ func (x *ScrubArchiveRequest) String() string {
 func (*ScrubArchiveRequest) ProtoMessage() {}
 
 func (x *ScrubArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[39]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3399,7 @@ func (x *ScrubArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubArchiveRequest.ProtoReflect.Descriptor instead.
 func (*ScrubArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ScrubArchiveRequest) GetConfirm() bool {
@@ -3208,7 +3421,7 @@ type ScrubArchiveResponse struct {
 
 func (x *ScrubArchiveResponse) Reset() {
 	*x = ScrubArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[40]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3433,7 @@ func (x *ScrubArchiveResponse) String() string {
 func (*ScrubArchiveResponse) ProtoMessage() {}
 
 func (x *ScrubArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[40]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3446,7 @@ func (x *ScrubArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubArchiveResponse.ProtoReflect.Descriptor instead.
 func (*ScrubArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ScrubArchiveResponse) GetScrubId() uint64 {
@@ -3260,7 +3473,7 @@ type RepairArchiveRequest struct {
 
 func (x *RepairArchiveRequest) Reset() {
 	*x = RepairArchiveRequest{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[41]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3272,7 +3485,7 @@ func (x *RepairArchiveRequest) String() string {
 func (*RepairArchiveRequest) ProtoMessage() {}
 
 func (x *RepairArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[41]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3285,7 +3498,7 @@ func (x *RepairArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairArchiveRequest.ProtoReflect.Descriptor instead.
 func (*RepairArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RepairArchiveRequest) GetConfirm() bool {
@@ -3306,7 +3519,7 @@ type RepairArchiveResponse struct {
 
 func (x *RepairArchiveResponse) Reset() {
 	*x = RepairArchiveResponse{}
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[42]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3318,7 +3531,7 @@ func (x *RepairArchiveResponse) String() string {
 func (*RepairArchiveResponse) ProtoMessage() {}
 
 func (x *RepairArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemark_v1_cluster_proto_msgTypes[42]
+	mi := &file_tidemark_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3331,7 +3544,7 @@ func (x *RepairArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairArchiveResponse.ProtoReflect.Descriptor instead.
 func (*RepairArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_tidemark_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RepairArchiveResponse) GetRestorableFromMs() uint64 {
@@ -3404,7 +3617,7 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x11quorum_contact_ms\x18\x03 \x01(\x04H\x00R\x0fquorumContactMs\x88\x01\x01\x12\"\n" +
 	"\rwall_clock_ms\x18\x04 \x01(\x04R\vwallClockMs\x12!\n" +
 	"\fundecided_ms\x18\x05 \x01(\x04R\vundecidedMsB\x14\n" +
-	"\x12_quorum_contact_ms\"\xc2\x12\n" +
+	"\x12_quorum_contact_ms\"\x80\x13\n" +
 	"\n" +
 	"MemberInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
@@ -3467,7 +3680,8 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\vreplication\x182 \x01(\v2\x18.tidemark.v1.ReplicationR\vreplication\x12>\n" +
 	"\x19forwarding_stalled_ms_ago\x183 \x01(\x04H\bR\x16forwardingStalledMsAgo\x88\x01\x01\x12.\n" +
 	"\x13old_committed_index\x184 \x01(\x04R\x11oldCommittedIndex\x120\n" +
-	"\x14serves_if_superseded\x185 \x01(\bR\x12servesIfSupersededB\x12\n" +
+	"\x14serves_if_superseded\x185 \x01(\bR\x12servesIfSuperseded\x12<\n" +
+	"\x0efilling_quotas\x186 \x03(\v2\x15.tidemark.v1.QuotaUseR\rfillingQuotasB\x12\n" +
 	"\x10_clock_offset_msB\x12\n" +
 	"\x10_stamp_offset_msB\r\n" +
 	"\v_free_bytesB\x1c\n" +
@@ -3476,7 +3690,12 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\x10_indexed_percentB\x11\n" +
 	"\x0f_commit_wait_msB\x13\n" +
 	"\x11_abstained_ms_agoB\x1c\n" +
-	"\x1a_forwarding_stalled_ms_ago\"\xac\x02\n" +
+	"\x1a_forwarding_stalled_ms_ago\"j\n" +
+	"\bQuotaUse\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x1d\n" +
+	"\n" +
+	"used_bytes\x18\x02 \x01(\x04R\tusedBytes\x12#\n" +
+	"\rallowed_bytes\x18\x03 \x01(\x04R\fallowedBytes\"\xac\x02\n" +
 	"\vReplication\x12\x17\n" +
 	"\await_ms\x18\x01 \x01(\x04R\x06waitMs\x12\"\n" +
 	"\rapply_wait_ms\x18\x02 \x01(\x04R\vapplyWaitMs\x12\x1b\n" +
@@ -3511,10 +3730,23 @@ const file_tidemark_v1_cluster_proto_rawDesc = "" +
 	"\rapplied_index\x18\x03 \x01(\x04R\fappliedIndex\x12\x1b\n" +
 	"\trow_count\x18\x04 \x01(\x04R\browCount\x12\x18\n" +
 	"\aproblem\x18\x05 \x01(\tR\aproblem\"\x14\n" +
-	"\x12GetActivityRequest\"v\n" +
+	"\x12GetActivityRequest\"\xe9\x01\n" +
 	"\x13GetActivityResponse\x125\n" +
 	"\aminutes\x18\x01 \x03(\v2\x1b.tidemark.v1.ActivityMinuteR\aminutes\x12(\n" +
-	"\x10missing_node_ids\x18\x02 \x03(\x04R\x0emissingNodeIds\"\x85\x01\n" +
+	"\x10missing_node_ids\x18\x02 \x03(\x04R\x0emissingNodeIds\x12=\n" +
+	"\n" +
+	"boundaries\x18\x03 \x03(\v2\x1d.tidemark.v1.BoundaryActivityR\n" +
+	"boundaries\x122\n" +
+	"\amembers\x18\x04 \x03(\v2\x18.tidemark.v1.MemberUsageR\amembers\"Z\n" +
+	"\x10BoundaryActivity\x12\x1a\n" +
+	"\bboundary\x18\x01 \x01(\tR\bboundary\x12*\n" +
+	"\x11events_per_minute\x18\x02 \x01(\x04R\x0feventsPerMinute\"\x8b\x01\n" +
+	"\vMemberUsage\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12!\n" +
+	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12!\n" +
+	"\fprocessor_ms\x18\x03 \x01(\x04R\vprocessorMs\x12\x1d\n" +
+	"\n" +
+	"elapsed_ms\x18\x04 \x01(\x04R\telapsedMs\"\x85\x01\n" +
 	"\x0eActivityMinute\x12\x19\n" +
 	"\bstart_ms\x18\x01 \x01(\x04R\astartMs\x12\x14\n" +
 	"\x05saves\x18\x02 \x01(\x04R\x05saves\x12\x1c\n" +
@@ -3655,7 +3887,7 @@ func file_tidemark_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemark_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_tidemark_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_tidemark_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                  // 0: tidemark.v1.NodeState
 	(Role)(0),                       // 1: tidemark.v1.Role
@@ -3674,35 +3906,38 @@ var file_tidemark_v1_cluster_proto_goTypes = []any{
 	(*GetNodeStateRequest)(nil),     // 14: tidemark.v1.GetNodeStateRequest
 	(*GetNodeStateResponse)(nil),    // 15: tidemark.v1.GetNodeStateResponse
 	(*MemberInfo)(nil),              // 16: tidemark.v1.MemberInfo
-	(*Replication)(nil),             // 17: tidemark.v1.Replication
-	(*Operation)(nil),               // 18: tidemark.v1.Operation
-	(*CostlyCondition)(nil),         // 19: tidemark.v1.CostlyCondition
-	(*CompareReplicasRequest)(nil),  // 20: tidemark.v1.CompareReplicasRequest
-	(*CompareReplicasResponse)(nil), // 21: tidemark.v1.CompareReplicasResponse
-	(*ReplicaDigest)(nil),           // 22: tidemark.v1.ReplicaDigest
-	(*GetActivityRequest)(nil),      // 23: tidemark.v1.GetActivityRequest
-	(*GetActivityResponse)(nil),     // 24: tidemark.v1.GetActivityResponse
-	(*ActivityMinute)(nil),          // 25: tidemark.v1.ActivityMinute
-	(*DrainRequest)(nil),            // 26: tidemark.v1.DrainRequest
-	(*DrainResponse)(nil),           // 27: tidemark.v1.DrainResponse
-	(*ListConnectionsRequest)(nil),  // 28: tidemark.v1.ListConnectionsRequest
-	(*ListConnectionsResponse)(nil), // 29: tidemark.v1.ListConnectionsResponse
-	(*ClientConnection)(nil),        // 30: tidemark.v1.ClientConnection
-	(*ConnectedReader)(nil),         // 31: tidemark.v1.ConnectedReader
-	(*GetDiagnosticsRequest)(nil),   // 32: tidemark.v1.GetDiagnosticsRequest
-	(*GetDiagnosticsResponse)(nil),  // 33: tidemark.v1.GetDiagnosticsResponse
-	(*ArchiveStatus)(nil),           // 34: tidemark.v1.ArchiveStatus
-	(*ArchiveWindow)(nil),           // 35: tidemark.v1.ArchiveWindow
-	(*StartArchiveRequest)(nil),     // 36: tidemark.v1.StartArchiveRequest
-	(*StartArchiveResponse)(nil),    // 37: tidemark.v1.StartArchiveResponse
-	(*StopArchiveRequest)(nil),      // 38: tidemark.v1.StopArchiveRequest
-	(*StopArchiveResponse)(nil),     // 39: tidemark.v1.StopArchiveResponse
-	(*FlushArchiveRequest)(nil),     // 40: tidemark.v1.FlushArchiveRequest
-	(*FlushArchiveResponse)(nil),    // 41: tidemark.v1.FlushArchiveResponse
-	(*ScrubArchiveRequest)(nil),     // 42: tidemark.v1.ScrubArchiveRequest
-	(*ScrubArchiveResponse)(nil),    // 43: tidemark.v1.ScrubArchiveResponse
-	(*RepairArchiveRequest)(nil),    // 44: tidemark.v1.RepairArchiveRequest
-	(*RepairArchiveResponse)(nil),   // 45: tidemark.v1.RepairArchiveResponse
+	(*QuotaUse)(nil),                // 17: tidemark.v1.QuotaUse
+	(*Replication)(nil),             // 18: tidemark.v1.Replication
+	(*Operation)(nil),               // 19: tidemark.v1.Operation
+	(*CostlyCondition)(nil),         // 20: tidemark.v1.CostlyCondition
+	(*CompareReplicasRequest)(nil),  // 21: tidemark.v1.CompareReplicasRequest
+	(*CompareReplicasResponse)(nil), // 22: tidemark.v1.CompareReplicasResponse
+	(*ReplicaDigest)(nil),           // 23: tidemark.v1.ReplicaDigest
+	(*GetActivityRequest)(nil),      // 24: tidemark.v1.GetActivityRequest
+	(*GetActivityResponse)(nil),     // 25: tidemark.v1.GetActivityResponse
+	(*BoundaryActivity)(nil),        // 26: tidemark.v1.BoundaryActivity
+	(*MemberUsage)(nil),             // 27: tidemark.v1.MemberUsage
+	(*ActivityMinute)(nil),          // 28: tidemark.v1.ActivityMinute
+	(*DrainRequest)(nil),            // 29: tidemark.v1.DrainRequest
+	(*DrainResponse)(nil),           // 30: tidemark.v1.DrainResponse
+	(*ListConnectionsRequest)(nil),  // 31: tidemark.v1.ListConnectionsRequest
+	(*ListConnectionsResponse)(nil), // 32: tidemark.v1.ListConnectionsResponse
+	(*ClientConnection)(nil),        // 33: tidemark.v1.ClientConnection
+	(*ConnectedReader)(nil),         // 34: tidemark.v1.ConnectedReader
+	(*GetDiagnosticsRequest)(nil),   // 35: tidemark.v1.GetDiagnosticsRequest
+	(*GetDiagnosticsResponse)(nil),  // 36: tidemark.v1.GetDiagnosticsResponse
+	(*ArchiveStatus)(nil),           // 37: tidemark.v1.ArchiveStatus
+	(*ArchiveWindow)(nil),           // 38: tidemark.v1.ArchiveWindow
+	(*StartArchiveRequest)(nil),     // 39: tidemark.v1.StartArchiveRequest
+	(*StartArchiveResponse)(nil),    // 40: tidemark.v1.StartArchiveResponse
+	(*StopArchiveRequest)(nil),      // 41: tidemark.v1.StopArchiveRequest
+	(*StopArchiveResponse)(nil),     // 42: tidemark.v1.StopArchiveResponse
+	(*FlushArchiveRequest)(nil),     // 43: tidemark.v1.FlushArchiveRequest
+	(*FlushArchiveResponse)(nil),    // 44: tidemark.v1.FlushArchiveResponse
+	(*ScrubArchiveRequest)(nil),     // 45: tidemark.v1.ScrubArchiveRequest
+	(*ScrubArchiveResponse)(nil),    // 46: tidemark.v1.ScrubArchiveResponse
+	(*RepairArchiveRequest)(nil),    // 47: tidemark.v1.RepairArchiveRequest
+	(*RepairArchiveResponse)(nil),   // 48: tidemark.v1.RepairArchiveResponse
 }
 var file_tidemark_v1_cluster_proto_depIdxs = []int32{
 	7,  // 0: tidemark.v1.ChangeMembersRequest.add:type_name -> tidemark.v1.AddMember
@@ -3711,53 +3946,56 @@ var file_tidemark_v1_cluster_proto_depIdxs = []int32{
 	10, // 3: tidemark.v1.ChangeMembersRequest.replace:type_name -> tidemark.v1.ReplaceMember
 	11, // 4: tidemark.v1.ChangeMembersRequest.transfer:type_name -> tidemark.v1.TransferLeadership
 	16, // 5: tidemark.v1.GetClusterInfoResponse.members:type_name -> tidemark.v1.MemberInfo
-	34, // 6: tidemark.v1.GetClusterInfoResponse.archive:type_name -> tidemark.v1.ArchiveStatus
+	37, // 6: tidemark.v1.GetClusterInfoResponse.archive:type_name -> tidemark.v1.ArchiveStatus
 	0,  // 7: tidemark.v1.GetNodeStateResponse.state:type_name -> tidemark.v1.NodeState
 	1,  // 8: tidemark.v1.MemberInfo.role:type_name -> tidemark.v1.Role
-	19, // 9: tidemark.v1.MemberInfo.costly_conditions:type_name -> tidemark.v1.CostlyCondition
-	18, // 10: tidemark.v1.MemberInfo.operations:type_name -> tidemark.v1.Operation
-	17, // 11: tidemark.v1.MemberInfo.replication:type_name -> tidemark.v1.Replication
-	22, // 12: tidemark.v1.CompareReplicasResponse.replicas:type_name -> tidemark.v1.ReplicaDigest
-	25, // 13: tidemark.v1.GetActivityResponse.minutes:type_name -> tidemark.v1.ActivityMinute
-	30, // 14: tidemark.v1.ListConnectionsResponse.connections:type_name -> tidemark.v1.ClientConnection
-	31, // 15: tidemark.v1.ClientConnection.readers:type_name -> tidemark.v1.ConnectedReader
-	2,  // 16: tidemark.v1.ArchiveStatus.state:type_name -> tidemark.v1.ArchiveState
-	35, // 17: tidemark.v1.ArchiveStatus.windows:type_name -> tidemark.v1.ArchiveWindow
-	35, // 18: tidemark.v1.StartArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
-	35, // 19: tidemark.v1.ScrubArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
-	12, // 20: tidemark.v1.Cluster.GetClusterInfo:input_type -> tidemark.v1.GetClusterInfoRequest
-	14, // 21: tidemark.v1.Cluster.GetNodeState:input_type -> tidemark.v1.GetNodeStateRequest
-	23, // 22: tidemark.v1.Cluster.GetActivity:input_type -> tidemark.v1.GetActivityRequest
-	20, // 23: tidemark.v1.Cluster.CompareReplicas:input_type -> tidemark.v1.CompareReplicasRequest
-	5,  // 24: tidemark.v1.Cluster.ChangeMembers:input_type -> tidemark.v1.ChangeMembersRequest
-	3,  // 25: tidemark.v1.Cluster.Scrub:input_type -> tidemark.v1.ScrubRequest
-	26, // 26: tidemark.v1.Cluster.Drain:input_type -> tidemark.v1.DrainRequest
-	28, // 27: tidemark.v1.Cluster.ListConnections:input_type -> tidemark.v1.ListConnectionsRequest
-	32, // 28: tidemark.v1.Cluster.GetDiagnostics:input_type -> tidemark.v1.GetDiagnosticsRequest
-	36, // 29: tidemark.v1.Cluster.StartArchive:input_type -> tidemark.v1.StartArchiveRequest
-	38, // 30: tidemark.v1.Cluster.StopArchive:input_type -> tidemark.v1.StopArchiveRequest
-	40, // 31: tidemark.v1.Cluster.FlushArchive:input_type -> tidemark.v1.FlushArchiveRequest
-	42, // 32: tidemark.v1.Cluster.ScrubArchive:input_type -> tidemark.v1.ScrubArchiveRequest
-	44, // 33: tidemark.v1.Cluster.RepairArchive:input_type -> tidemark.v1.RepairArchiveRequest
-	13, // 34: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
-	15, // 35: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
-	24, // 36: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
-	21, // 37: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
-	6,  // 38: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
-	4,  // 39: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
-	27, // 40: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
-	29, // 41: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
-	33, // 42: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
-	37, // 43: tidemark.v1.Cluster.StartArchive:output_type -> tidemark.v1.StartArchiveResponse
-	39, // 44: tidemark.v1.Cluster.StopArchive:output_type -> tidemark.v1.StopArchiveResponse
-	41, // 45: tidemark.v1.Cluster.FlushArchive:output_type -> tidemark.v1.FlushArchiveResponse
-	43, // 46: tidemark.v1.Cluster.ScrubArchive:output_type -> tidemark.v1.ScrubArchiveResponse
-	45, // 47: tidemark.v1.Cluster.RepairArchive:output_type -> tidemark.v1.RepairArchiveResponse
-	34, // [34:48] is the sub-list for method output_type
-	20, // [20:34] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	20, // 9: tidemark.v1.MemberInfo.costly_conditions:type_name -> tidemark.v1.CostlyCondition
+	19, // 10: tidemark.v1.MemberInfo.operations:type_name -> tidemark.v1.Operation
+	18, // 11: tidemark.v1.MemberInfo.replication:type_name -> tidemark.v1.Replication
+	17, // 12: tidemark.v1.MemberInfo.filling_quotas:type_name -> tidemark.v1.QuotaUse
+	23, // 13: tidemark.v1.CompareReplicasResponse.replicas:type_name -> tidemark.v1.ReplicaDigest
+	28, // 14: tidemark.v1.GetActivityResponse.minutes:type_name -> tidemark.v1.ActivityMinute
+	26, // 15: tidemark.v1.GetActivityResponse.boundaries:type_name -> tidemark.v1.BoundaryActivity
+	27, // 16: tidemark.v1.GetActivityResponse.members:type_name -> tidemark.v1.MemberUsage
+	33, // 17: tidemark.v1.ListConnectionsResponse.connections:type_name -> tidemark.v1.ClientConnection
+	34, // 18: tidemark.v1.ClientConnection.readers:type_name -> tidemark.v1.ConnectedReader
+	2,  // 19: tidemark.v1.ArchiveStatus.state:type_name -> tidemark.v1.ArchiveState
+	38, // 20: tidemark.v1.ArchiveStatus.windows:type_name -> tidemark.v1.ArchiveWindow
+	38, // 21: tidemark.v1.StartArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
+	38, // 22: tidemark.v1.ScrubArchiveResponse.lost:type_name -> tidemark.v1.ArchiveWindow
+	12, // 23: tidemark.v1.Cluster.GetClusterInfo:input_type -> tidemark.v1.GetClusterInfoRequest
+	14, // 24: tidemark.v1.Cluster.GetNodeState:input_type -> tidemark.v1.GetNodeStateRequest
+	24, // 25: tidemark.v1.Cluster.GetActivity:input_type -> tidemark.v1.GetActivityRequest
+	21, // 26: tidemark.v1.Cluster.CompareReplicas:input_type -> tidemark.v1.CompareReplicasRequest
+	5,  // 27: tidemark.v1.Cluster.ChangeMembers:input_type -> tidemark.v1.ChangeMembersRequest
+	3,  // 28: tidemark.v1.Cluster.Scrub:input_type -> tidemark.v1.ScrubRequest
+	29, // 29: tidemark.v1.Cluster.Drain:input_type -> tidemark.v1.DrainRequest
+	31, // 30: tidemark.v1.Cluster.ListConnections:input_type -> tidemark.v1.ListConnectionsRequest
+	35, // 31: tidemark.v1.Cluster.GetDiagnostics:input_type -> tidemark.v1.GetDiagnosticsRequest
+	39, // 32: tidemark.v1.Cluster.StartArchive:input_type -> tidemark.v1.StartArchiveRequest
+	41, // 33: tidemark.v1.Cluster.StopArchive:input_type -> tidemark.v1.StopArchiveRequest
+	43, // 34: tidemark.v1.Cluster.FlushArchive:input_type -> tidemark.v1.FlushArchiveRequest
+	45, // 35: tidemark.v1.Cluster.ScrubArchive:input_type -> tidemark.v1.ScrubArchiveRequest
+	47, // 36: tidemark.v1.Cluster.RepairArchive:input_type -> tidemark.v1.RepairArchiveRequest
+	13, // 37: tidemark.v1.Cluster.GetClusterInfo:output_type -> tidemark.v1.GetClusterInfoResponse
+	15, // 38: tidemark.v1.Cluster.GetNodeState:output_type -> tidemark.v1.GetNodeStateResponse
+	25, // 39: tidemark.v1.Cluster.GetActivity:output_type -> tidemark.v1.GetActivityResponse
+	22, // 40: tidemark.v1.Cluster.CompareReplicas:output_type -> tidemark.v1.CompareReplicasResponse
+	6,  // 41: tidemark.v1.Cluster.ChangeMembers:output_type -> tidemark.v1.ChangeMembersResponse
+	4,  // 42: tidemark.v1.Cluster.Scrub:output_type -> tidemark.v1.ScrubResponse
+	30, // 43: tidemark.v1.Cluster.Drain:output_type -> tidemark.v1.DrainResponse
+	32, // 44: tidemark.v1.Cluster.ListConnections:output_type -> tidemark.v1.ListConnectionsResponse
+	36, // 45: tidemark.v1.Cluster.GetDiagnostics:output_type -> tidemark.v1.GetDiagnosticsResponse
+	40, // 46: tidemark.v1.Cluster.StartArchive:output_type -> tidemark.v1.StartArchiveResponse
+	42, // 47: tidemark.v1.Cluster.StopArchive:output_type -> tidemark.v1.StopArchiveResponse
+	44, // 48: tidemark.v1.Cluster.FlushArchive:output_type -> tidemark.v1.FlushArchiveResponse
+	46, // 49: tidemark.v1.Cluster.ScrubArchive:output_type -> tidemark.v1.ScrubArchiveResponse
+	48, // 50: tidemark.v1.Cluster.RepairArchive:output_type -> tidemark.v1.RepairArchiveResponse
+	37, // [37:51] is the sub-list for method output_type
+	23, // [23:37] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_cluster_proto_init() }
@@ -3774,15 +4012,15 @@ func file_tidemark_v1_cluster_proto_init() {
 	}
 	file_tidemark_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
 	file_tidemark_v1_cluster_proto_msgTypes[13].OneofWrappers = []any{}
-	file_tidemark_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
 	file_tidemark_v1_cluster_proto_msgTypes[15].OneofWrappers = []any{}
+	file_tidemark_v1_cluster_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_cluster_proto_rawDesc), len(file_tidemark_v1_cluster_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   43,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

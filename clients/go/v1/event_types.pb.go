@@ -954,7 +954,7 @@ type SchemaModeProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The head at which the current check ends.
 	UntilPosition *Position `protobuf:"bytes,1,opt,name=until_position,json=untilPosition,proto3" json:"until_position,omitempty"`
-	// Set during the second check: the mode to which its failure returns.
+	// STRICT if the boundary was strict before the request. Earlier releases also name other modes, which are ignored.
 	PreviousMode  *SchemaMode `protobuf:"varint,2,opt,name=previous_mode,json=previousMode,proto3,enum=tidemark.v1.SchemaMode,oneof" json:"previous_mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1270,12 +1270,14 @@ type Group struct {
 	// The incarnation of the group's boundary. An import keeps the epochs of groups, so only incarnation and epoch
 	// together identify a group. 0: the node runs an earlier release, which also lacks the verdict `release`.
 	Incarnation uint64 `protobuf:"varint,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// False if counting the backlog would have taken more than one page of a read may.
+	// False if counting the backlog would have taken more than one page of a read may, or the caller may not read its events.
 	BacklogIsExact bool `protobuf:"varint,14,opt,name=backlog_is_exact,json=backlogIsExact,proto3" json:"backlog_is_exact,omitempty"`
 	// Set in a list of all boundaries.
-	Boundary      string `protobuf:"bytes,15,opt,name=boundary,proto3" json:"boundary,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Boundary string `protobuf:"bytes,15,opt,name=boundary,proto3" json:"boundary,omitempty"`
+	// An estimate of the deliveries in the last minute, as far as the current leader has made them.
+	DeliveriesPerMinute uint64 `protobuf:"varint,16,opt,name=deliveries_per_minute,json=deliveriesPerMinute,proto3" json:"deliveries_per_minute,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -1411,6 +1413,13 @@ func (x *Group) GetBoundary() string {
 		return x.Boundary
 	}
 	return ""
+}
+
+func (x *Group) GetDeliveriesPerMinute() uint64 {
+	if x != nil {
+		return x.DeliveriesPerMinute
+	}
+	return 0
 }
 
 // A connected consumer.
@@ -2064,7 +2073,10 @@ type ConsumeOpen struct {
 	ChangeQuery bool `protobuf:"varint,7,opt,name=change_query,json=changeQuery,proto3" json:"change_query,omitempty"`
 	// Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. In an ordered
 	// group, the new stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
-	WorkerId      []byte `protobuf:"bytes,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
+	WorkerId []byte `protobuf:"bytes,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
+	// Compare the group with `create`, but do not create it. That always holds for a caller without the permission MANAGE.
+	// A leader below feature level 31 ignores it.
+	MustExist     bool `protobuf:"varint,9,opt,name=must_exist,json=mustExist,proto3" json:"must_exist,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2153,6 +2165,13 @@ func (x *ConsumeOpen) GetWorkerId() []byte {
 		return x.WorkerId
 	}
 	return nil
+}
+
+func (x *ConsumeOpen) GetMustExist() bool {
+	if x != nil {
+		return x.MustExist
+	}
+	return false
 }
 
 // Reports the result of one or more deliveries.
@@ -3062,7 +3081,7 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x12ListGroupsResponse\x12*\n" +
 	"\x06groups\x18\x01 \x03(\v2\x12.tidemark.v1.GroupR\x06groups\x12\x1b\n" +
 	"\tnext_name\x18\x02 \x01(\tR\bnextName\x12#\n" +
-	"\rnext_boundary\x18\x03 \x01(\tR\fnextBoundary\"\xbb\x04\n" +
+	"\rnext_boundary\x18\x03 \x01(\tR\fnextBoundary\"\xef\x04\n" +
 	"\x05Group\x12<\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x1c.tidemark.v1.GroupDefinitionR\n" +
@@ -3082,7 +3101,8 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\tconsumers\x18\f \x03(\v2\x15.tidemark.v1.ConsumerR\tconsumers\x12 \n" +
 	"\vincarnation\x18\r \x01(\x04R\vincarnation\x12(\n" +
 	"\x10backlog_is_exact\x18\x0e \x01(\bR\x0ebacklogIsExact\x12\x1a\n" +
-	"\bboundary\x18\x0f \x01(\tR\bboundary\"t\n" +
+	"\bboundary\x18\x0f \x01(\tR\bboundary\x122\n" +
+	"\x15deliveries_per_minute\x18\x10 \x01(\x04R\x13deliveriesPerMinute\"t\n" +
 	"\bConsumer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1b\n" +
@@ -3126,7 +3146,7 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x04open\x18\x01 \x01(\v2\x18.tidemark.v1.ConsumeOpenH\x00R\x04open\x12\x18\n" +
 	"\x06credit\x18\x02 \x01(\rH\x00R\x06credit\x124\n" +
 	"\x06settle\x18\x03 \x01(\v2\x1a.tidemark.v1.SettleRequestH\x00R\x06settleB\x06\n" +
-	"\x04item\"\xb0\x02\n" +
+	"\x04item\"\xcf\x02\n" +
 	"\vConsumeOpen\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12#\n" +
@@ -3135,7 +3155,9 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\x06create\x18\x05 \x01(\v2\x1c.tidemark.v1.GroupDefinitionR\x06create\x12<\n" +
 	"\x0eafter_position\x18\x06 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\x12!\n" +
 	"\fchange_query\x18\a \x01(\bR\vchangeQuery\x12\x1b\n" +
-	"\tworker_id\x18\b \x01(\fR\bworkerId\"\xcc\x02\n" +
+	"\tworker_id\x18\b \x01(\fR\bworkerId\x12\x1d\n" +
+	"\n" +
+	"must_exist\x18\t \x01(\bR\tmustExist\"\xcc\x02\n" +
 	"\rSettleRequest\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\x04R\trequestId\x128\n" +

@@ -43,6 +43,7 @@ SubscriberFailed    tidemark_subscriber_failed{}                            _   
 RelayBehind         tidemark_relay_backlog_age_seconds{}                    5          0+60
 RetentionPaused     tidemark_retention_paused{}                             0          1
 RetentionHeld       tidemark_retention_held_seconds{}                       0+60       3000+60
+QuotaFillsUp        tidemark_quota_used_ratio{}                             _          0.9
 EventsFitNoSchema   tidemark_schema_misfits_total{}                         7          0+1
 ErasureInterrupted  tidemark_erasures{state="interrupted",}                 0          1
 ScrubStalled        tidemark_scrub_pending_seconds{}                        0+60       86000+60

@@ -2,6 +2,7 @@
 
 mod binding;
 mod disclosure;
+mod refusals;
 mod renames;
 mod schemas;
 pub mod strict;

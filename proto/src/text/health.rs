@@ -98,6 +98,8 @@ pub fn problems(cluster: &GetClusterInfoResponse, now_ms: u64) -> Vec<Problem> {
             ),
         )
     }));
+    problems
+        .extend(leader(cluster).iter().flat_map(|leader| &leader.filling_quotas).map(super::quota::problem));
     problems.extend(super::archive::problems(cluster));
     problems.sort_by_key(|problem| problem.severity);
     problems

@@ -13,6 +13,7 @@ pub mod health;
 pub mod index;
 pub mod invisible;
 pub mod operations;
+pub mod quota;
 pub mod retention;
 pub mod scrub;
 pub mod times;

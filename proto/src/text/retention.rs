@@ -41,11 +41,10 @@ pub fn removal(preview: &RetentionPreview) -> String {
         0 => String::new(),
         scheduled => format!(" ({} still scheduled)", grouped(scheduled)),
     };
-    format!(
-        "{at_least}{} ({}){undelivered}{scheduled}",
-        counted(preview.events, "event"),
-        bytes(preview.bytes)
-    )
+    // A caller without READ gets no size.
+    let is_size_hidden = preview.events > 0 && preview.bytes == 0;
+    let size = if is_size_hidden { String::new() } else { format!(" ({})", bytes(preview.bytes)) };
+    format!("{at_least}{}{size}{undelivered}{scheduled}", counted(preview.events, "event"))
 }
 
 /// What a boundary does with conditions, unless they see all events that it ever had.

@@ -60,6 +60,16 @@ pub(crate) fn author() -> Bytes {
     CALL.try_with(of).unwrap_or_default()
 }
 
+/// The caller of the call that this task serves, if answers must leave out what it may not see. Nothing in a program that embeds the node.
+pub(crate) fn restricted_caller() -> Option<Caller> {
+    CALL.try_with(Pass::restricted).ok().flatten()
+}
+
+/// Whether the caller of the call that this task serves is unrestricted, or [has `right`](Caller::may).
+pub(crate) fn caller_may(right: Right, boundary: &str, name: Option<&str>) -> bool {
+    restricted_caller().is_none_or(|caller| caller.may(right, boundary, name))
+}
+
 /// What one call has shown, and where it comes from.
 #[derive(Clone)]
 pub(crate) struct Pass {
@@ -231,6 +241,15 @@ impl Pass {
                     .record(Record { why, ..Record::of_call("Changed", caller.as_ref(), self, &need) });
                 answer
             }
+            Err(ApiError::InvalidRequest { ref field, .. }) if self.manages_without_reading(&need) => {
+                // The refusal may tell whether an event matches, or has a name.
+                let why = format!("invalid {field:.64}");
+                self.access.record(Record {
+                    why,
+                    ..Record::of_call("Refused", self.caller().ok().as_ref(), self, &need)
+                });
+                answer
+            }
             Err(ApiError::BoundaryHashCollision { boundary, other }) => {
                 let is_hidden = self.restricted().is_some_and(|caller| {
                     !BOUNDARY_RIGHTS.iter().any(|right| caller.may(*right, &other, None))
@@ -242,6 +261,11 @@ impl Pass {
             }
             answer => answer,
         }
+    }
+
+    fn manages_without_reading(&self, need: &Need<'_>) -> bool {
+        need.rights() == [Right::Manage]
+            && self.restricted().is_some_and(|caller| !caller.may(Right::Read, &need.boundary, None))
     }
 
     /// Waits until the caller lacks what it needs, and gives what it is told.

@@ -48,7 +48,8 @@ use self::{
 use crate::{catalog::Catalog, reads::StateReader, telemetry::durations::Label, write_path::Router};
 
 pub(crate) use self::expiry::certificate_expiries_ms;
-pub(crate) use authorization::{Pass, author};
+pub(crate) use authorization::{Pass, author, caller_may, restricted_caller};
+pub(crate) use caller::Caller;
 pub use credentials::AdminToken;
 pub(crate) use gate::{Admitted, Gate};
 pub(crate) use permissions::MetricsRequest;

@@ -153,7 +153,7 @@ fn read_changes(db: &dyn Db, after: Option<Position>) -> Result<Option<Changes>,
                 changes.users.insert(name, account);
             }
             Some(Subject::Role(_)) if changes.roles.is_none() => changes.roles = Some(rows::roles(snapshot)?),
-            // A boundary that is deleted loses its quota.
+            // Below feature level 31, a boundary that is deleted loses its quota.
             Some(Subject::Quota(_)) | None if changes.quotas.is_none() => {
                 changes.quotas = Some(rows::quotas(snapshot)?)
             }

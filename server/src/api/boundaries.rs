@@ -329,7 +329,7 @@ fn describe(
     let found = read::boundary_by_name(&*snapshot, name)?;
     let Some(boundary) = found.filter(|found| found.state != BoundaryState::Deleted) else { return Ok(None) };
     let hash = boundary.hash();
-    let Counters { events, bytes, scheduled, .. } = counters(&*snapshot, hash)?;
+    let counters @ Counters { events, bytes, scheduled, .. } = counters(&*snapshot, hash)?;
     let (first, last) = match boundary.state {
         BoundaryState::Active => beginnings.ends(&*snapshot, &boundary)?.unzip(),
         // Earlier events may still arrive, so the first one must not be remembered.
@@ -341,6 +341,7 @@ fn describe(
     let statistics = v1::BoundaryStatistics {
         events,
         bytes,
+        quota_bytes: counters.quota_bytes(),
         first_position: first.map(position_to_message),
         last_position: last.map(position_to_message),
         groups: groups as u64,

@@ -1,14 +1,14 @@
 //! Imports a boundary from another cluster. It takes requests only after this cluster's clock has reached that of the
 //! source.
 
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::{ApiError, record::Right, v1};
 use tidemark_state_machine::{
     Boundary, BoundaryState, ImportOutcome, ImportRejection,
     boundary::BoundaryDefinition,
     catalog::CatalogEvent,
     command::{IMPORTED_ID_MAX, ImportRows},
 };
-use tidemark_storage::{BoundaryHash, EventId, Position};
+use tidemark_storage::{BoundaryHash, EventId, Position, tables};
 use tokio::time::Instant;
 
 use super::{
@@ -17,9 +17,13 @@ use super::{
     validate,
 };
 use crate::{
+    access::caller_may,
     convert::{errors, position_from_message},
     write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
 };
+
+/// For each millisecond since 1970. A restore skips a quarter as many for each millisecond of its age.
+const PLAUSIBLE_IDS_PER_MS: u64 = 1 << 12;
 
 impl Api {
     /// Creates a boundary for rows of another cluster, or finds it if its import was begun before.
@@ -72,15 +76,16 @@ impl Api {
         validate::boundary_of(&request.boundary, &self.limits)?;
         self.reads.serving(deadline).await?;
         self.check_imported_schemas(&request, deadline).await?;
-        let id = |field: &'static str, id: u64| {
-            let id = EventId::new(id).ok().filter(|id| id.get() <= IMPORTED_ID_MAX);
-            id.ok_or_else(|| ApiError::invalid(field, format!("is more than {IMPORTED_ID_MAX}")))
+        self.check_imported_ids(&request)?;
+        let id = |field: &'static str, id: u64, most: u64| {
+            let id = EventId::new(id).ok().filter(|id| id.get() <= most);
+            id.ok_or_else(|| ApiError::invalid(field, format!("is more than {most}")))
         };
         let work = WriteRequest::Single(UnstampedCommand::ImportRows(ImportRows {
             time_ms: 0,
             boundary: BoundaryHash::of(&request.boundary),
-            incarnation: id("incarnation", request.incarnation)?,
-            last_event_id: id("last_event_id", request.last_event_id)?,
+            incarnation: id("incarnation", request.incarnation, EventId::MAX.get())?,
+            last_event_id: id("last_event_id", request.last_event_id, IMPORTED_ID_MAX)?,
             rows: request.rows.into_iter().map(|row| (row.key, row.value)).collect(),
         }));
         match self.router.submit(work, deadline).await? {
@@ -96,6 +101,24 @@ impl Api {
             WriteAnswer::Refused(error) => Err(error),
             _ => Err(ApiError::Internal { what: "match a response to an import".to_owned() }),
         }
+    }
+
+    /// All boundaries share one sequence of ids, which continues after the imported ones. So only an operator may move it further than
+    /// any cluster can have come. That bound rises faster than ids are used, so what is exported afterwards can still be imported anywhere.
+    fn check_imported_ids(&self, request: &v1::ImportRowsRequest) -> Result<(), ApiError> {
+        let by_time = self.environment.clock.wall_ms().saturating_mul(PLAUSIBLE_IDS_PER_MS);
+        let plausible = by_time.max(self.raft.progress().borrow().last_event_id);
+        let event_keys = request.rows.iter().filter(|row| tables::is_event_key(&row.key));
+        let event_ids =
+            event_keys.filter_map(|row| tables::parse_event_key(&row.key).ok()).map(|key| key.event_id.get());
+        let largest = event_ids.fold(request.last_event_id, u64::max);
+        if largest > plausible && !caller_may(Right::Operate, "", None) {
+            let what = format!(
+                "importing the event id {largest}, which is above {plausible}, without the permission OPERATE"
+            );
+            return Err(ApiError::PermissionDenied { what });
+        }
+        Ok(())
     }
 
     /// Lets an imported boundary take requests, or says how long the clock takes to be where it was in the other cluster.

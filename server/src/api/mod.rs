@@ -4,6 +4,7 @@ mod access;
 mod backup;
 mod boundaries;
 mod cluster;
+mod concealed;
 mod erasures;
 mod event_types;
 mod first_format;
@@ -56,8 +57,8 @@ use crate::{
 };
 
 pub use backup::BackupStream;
-pub(crate) use cluster::administer::Diagnostics;
 pub use cluster::join;
+pub(crate) use cluster::{activity::Usage, administer::Diagnostics};
 pub use read::EventStream;
 pub(crate) use stats::ApiStats;
 pub(crate) use subscriptions::Deliveries;
@@ -89,6 +90,7 @@ pub struct Api {
     joining: tokio::sync::Mutex<()>,
     stats: ApiStats,
     diagnostics: OnceLock<Diagnostics>,
+    usage: OnceLock<Usage>,
     /// Set if clients may be served on the Raft thread.
     pub(crate) intake: OnceLock<intake::Intake>,
 }
@@ -214,6 +216,7 @@ impl Api {
             joining: tokio::sync::Mutex::default(),
             stats: ApiStats::default(),
             diagnostics: OnceLock::new(),
+            usage: OnceLock::new(),
             intake: OnceLock::new(),
         }
     }

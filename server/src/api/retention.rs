@@ -4,7 +4,7 @@ use tidemark_proto::{ApiError, text, v1};
 use tidemark_state_machine::{
     Boundary, BoundaryState, Fault,
     access::AUDIT_BOUNDARY,
-    boundary::BoundaryDefinition,
+    boundary::{BoundaryDefinition, Retention},
     catalog::{ADMIN_BOUNDARY, CatalogEvent},
     read::{self, Budget},
     retention::{self, Preview, Release},
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::{
     Api,
     boundaries::{Decision, existing, to_message},
-    validate,
+    concealed, validate,
 };
 use crate::{
     convert::{definition_to_message, errors, hold_to_message, preview_to_message},
@@ -46,6 +46,9 @@ impl Api {
                 }
             });
         let Change { before, wanted, preview, needs_confirmation } = found.await?.0?;
+        let depends_on_groups = wanted.retention == Retention::UntilSettled;
+        let preview = preview
+            .map(|exact| if depends_on_groups { concealed::preview(&request.name, exact) } else { exact });
         if needs_confirmation && !request.confirm {
             return Ok(v1::ChangeBoundaryResponse {
                 boundary: Some(self.with_quota(to_message(before))),
@@ -112,7 +115,9 @@ impl Api {
             retention::preview_release(snapshot, known, (&release, has_relay), now_ms, &mut budget())
         });
         let (preview, _) = found.await?;
-        if preview.is_surprise() && !is_confirmed {
+        let is_surprise = preview.is_surprise();
+        let preview = concealed::preview(boundary, preview);
+        if is_surprise && !is_confirmed {
             let lost = text::retention::removal(&preview_to_message(preview));
             let why = format!(
                 "{action} would let retention remove {lost}. Nothing was changed: {alternative}, or confirm the loss"

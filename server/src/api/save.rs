@@ -117,7 +117,7 @@ impl Api {
             Err(error) => (0, Err(error.clone())),
         };
         trace.result = save_result(&answer);
-        unanswered.finish(events, &answer);
+        unanswered.finish(name.unwrap_or_default(), events, &answer);
         answer
     }
 

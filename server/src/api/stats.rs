@@ -5,7 +5,7 @@ use tidemark_proto::{ApiError, Retry, v1};
 use tidemark_raft::environment::Clock;
 use tokio::time::Instant;
 
-use super::cluster::activity::LastHour;
+use super::cluster::activity::{LastHour, RecentEvents};
 use crate::telemetry::durations::{Label, seconds};
 
 /// Counts since the node started.
@@ -18,6 +18,7 @@ pub(crate) struct ApiStats {
     /// From the request to the answer, whatever it is.
     pub(crate) save_seconds: Histogram,
     pub(super) last_hour: LastHour,
+    pub(super) recent_events: RecentEvents,
 }
 
 const SAVE_RESULTS: [&str; 6] = ["written", "repeated", "conflict", "rejected", "unavailable", "unknown"];
@@ -29,6 +30,7 @@ impl Default for ApiStats {
             events: Counter::default(),
             save_seconds: seconds(),
             last_hour: LastHour::default(),
+            recent_events: RecentEvents::default(),
         };
         // Prometheus needs a zero before the first save to compute a rate.
         for result in SAVE_RESULTS {
@@ -54,10 +56,16 @@ pub(super) struct OpenSave<'a> {
 }
 
 impl OpenSave<'_> {
-    pub(super) fn finish(mut self, events: usize, answer: &Result<v1::WriteResult, ApiError>) {
+    pub(super) fn finish(
+        mut self,
+        boundary: &str,
+        events: usize,
+        answer: &Result<v1::WriteResult, ApiError>,
+    ) {
         self.result = save_result(answer);
         if self.result == "written" {
             self.stats.events.inc_by(events as u64);
+            self.stats.recent_events.count(boundary, events as u64, self.clock.wall_ms());
         }
     }
 }

@@ -134,6 +134,7 @@ pub(super) struct Dispatcher {
     advance_not_before: Instant,
     delivered: u64,
     redelivered: u64,
+    recent_deliveries: crate::telemetry::recent_count::RecentCount,
     /// Of the traced events that are in flight.
     spans: BTreeMap<Position, Span>,
 }
@@ -198,6 +199,7 @@ impl Dispatcher {
             advance_not_before: now,
             delivered: 0,
             redelivered: 0,
+            recent_deliveries: Default::default(),
             spans: BTreeMap::new(),
             clock,
             group,
@@ -360,6 +362,7 @@ impl Dispatcher {
             deferred: self.tracker.deferred() as u64,
             delivered: self.delivered,
             redelivered: self.redelivered,
+            deliveries_per_minute: self.recent_deliveries.in_last_minute(self.clock.now_ms()),
             consumers: consumers.collect(),
         }
     }

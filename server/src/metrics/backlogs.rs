@@ -37,6 +37,7 @@ pub(super) struct Backlogs {
     unmeasured_groups: u64,
     retentions: Retentions,
     erasures: Erasures,
+    filling_quotas: Vec<v1::QuotaUse>,
     scrub_ms: u64,
 }
 
@@ -58,6 +59,8 @@ impl Backlogs {
         if matches!(*sources.raft.leadership().borrow(), Leadership::Ready { .. }) {
             all.add_groups(snapshot, clock)?;
             all.erasures = Erasures::read(snapshot)?;
+            all.filling_quotas =
+                sources.api.write_path().quotas().filling(&*sources.raft.database(), SERIES_MAX);
             all.retentions = Retentions::read(snapshot, sources.relays.publishes_events(), clock.wall_ms())?;
             for stored in sources.api.stored_subscribers()? {
                 if stored.failure.is_some() && all.failed.len() < SERIES_MAX {
@@ -156,6 +159,13 @@ impl Backlogs {
         }
         self.retentions.write(page)?;
         self.erasures.write(page)?;
+        let ratio = |quota: &v1::QuotaUse| quota.used_bytes as f64 / quota.allowed_bytes as f64;
+        page.gauges(
+            "tidemark_quota_used_ratio",
+            "The used share of a boundary's storage quota, from 0.9 on",
+            "boundary",
+            self.filling_quotas.iter().map(|quota| (quota.boundary.as_str(), ratio(quota))),
+        )?;
         page.gauge(
             "tidemark_scrub_pending_seconds",
             "Time since a scrub was requested, while it is unfinished",

@@ -30,7 +30,7 @@ use tidemark_storage::{BoundaryHash, EventId};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::rules::{Judgement, Passed, Rules, compile};
+pub(crate) use self::rules::{Judgement, Passed, Rules, compile, compile_declared};
 use crate::convert::errors;
 
 /// Twice the largest schemas that a boundary can have.

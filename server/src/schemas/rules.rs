@@ -70,12 +70,24 @@ impl Passed {
 
 /// `is_legacy`: some member lacks feature level 24.
 pub(crate) fn compile(row: &SchemasRow, is_legacy: bool) -> Result<Schemas, ApiError> {
+    compile_declared(row, row.schemas.len(), is_legacy)
+}
+
+/// As [`compile`], if only the first `stored` schemas of `row` are stored already.
+pub(crate) fn compile_declared(
+    row: &SchemasRow,
+    stored: usize,
+    is_legacy: bool,
+) -> Result<Schemas, ApiError> {
     let mut schemas = match row.mode() {
         _ if is_legacy => Schemas::legacy(),
         SchemaMode::Strict => Schemas::strict(),
         _ => Schemas::default(),
     };
-    for known in row.schemas.iter().filter(|known| !known.withdrawn) {
+    for (place, known) in row.schemas.iter().enumerate().filter(|(_, known)| !known.withdrawn) {
+        if place >= stored {
+            schemas.begin_new();
+        }
         let added = if known.binding && !known.retired {
             schemas.add_binding(&known.event_type, &known.schema, known.number)
         } else {

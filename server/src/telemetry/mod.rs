@@ -3,6 +3,7 @@
 pub(crate) mod durations;
 mod log_targets;
 pub mod logging;
+pub(crate) mod recent_count;
 mod repeats;
 pub(crate) mod slow_requests;
 pub(crate) mod stderr;

@@ -174,9 +174,8 @@ impl WritePath {
         if let (WriteRequest::Append(request), Some(trace)) = (&work, trace) {
             trace.enter(request.context.is_some());
         }
-        if let WriteRequest::Append(request) = &work
-            && self.inner.quotas.limit(request)
-            && let Err(over) = Box::pin(self.inner.quotas.admit(&self.inner.raft, request)).await
+        if self.inner.quotas.limit(&work)
+            && let Err(over) = Box::pin(self.inner.quotas.admit(&self.inner.raft, &work)).await
         {
             return Box::pin(self.refuse(work, over, deadline)).await;
         }

@@ -1,6 +1,6 @@
-//! Holds the saves of a boundary to its quota, on the leader, before they are queued.
+//! Holds the saves and imports of a boundary to its quota, on the leader, before they are queued.
 
-use std::{collections::HashMap, num::NonZeroU32, sync::Arc, time::Duration};
+use std::{cmp::Reverse, collections::HashMap, num::NonZeroU32, sync::Arc, time::Duration};
 
 use governor::{
     Quota,
@@ -8,15 +8,15 @@ use governor::{
     state::{InMemoryState, NotKeyed},
 };
 use parking_lot::{Mutex, RwLock};
-use tidemark_proto::{QUOTA_STORED_BYTES_LIMIT, record::QuotaRow};
+use tidemark_proto::{QUOTA_STORED_BYTES_LIMIT, record::QuotaRow, text, v1};
 use tidemark_raft::{
     Handle,
     environment::{Clock, Environment},
 };
-use tidemark_state_machine::{command::AppendRequest, counters::counters};
-use tidemark_storage::BoundaryHash;
+use tidemark_state_machine::counters::{Counters, counters};
+use tidemark_storage::{BoundaryHash, Db, tables};
 
-use super::SubmitError;
+use super::{SubmitError, UnstampedCommand, WriteRequest};
 
 /// What a boundary may save up for a burst, in nanoseconds of its rate.
 const BURST_NS: NonZeroU32 = NonZeroU32::new(2_000_000_000).expect("it is not 0");
@@ -67,12 +67,15 @@ impl Quotas {
         Self { environment, boundaries: RwLock::default() }
     }
 
-    /// A quota that has not changed keeps what is left of it.
+    /// A quota that has not changed keeps what is left of its rates. Its size is read again, because its boundary may be a new one.
     pub(crate) fn replace(&self, quotas: Vec<QuotaRow>) {
         let mut boundaries = self.boundaries.write();
         let allowances = quotas.into_iter().map(|quota| {
             let hash = BoundaryHash::of(&quota.boundary);
             let known = boundaries.get(&hash).filter(|known| known.quota == quota).cloned();
+            if let Some(known) = &known {
+                *known.stored.lock() = None;
+            }
             let limiter = |quota| rate_limiter(quota, &self.environment);
             let new = || Allowance {
                 rates: Rates::new(&quota, limiter).into(),
@@ -88,32 +91,89 @@ impl Quotas {
         self.boundaries.read().get(&BoundaryHash::of(boundary)).map(|allowance| allowance.quota.clone())
     }
 
-    pub(super) fn limit(&self, request: &AppendRequest) -> bool {
-        self.boundaries.read().contains_key(&request.boundary)
+    /// Whether `work` stores something in a boundary with a quota.
+    pub(super) fn limit(&self, work: &WriteRequest) -> bool {
+        boundary_of(work).is_some_and(|boundary| self.boundaries.read().contains_key(&boundary))
     }
 
-    /// Takes what `request` costs from the quota of its boundary.
-    pub(super) async fn admit(&self, raft: &Handle, request: &AppendRequest) -> Result<(), SubmitError> {
-        let Some(allowance) = self.boundaries.read().get(&request.boundary).cloned() else { return Ok(()) };
+    /// Takes what `work` costs from the quota of its boundary.
+    pub(super) async fn admit(&self, raft: &Handle, work: &WriteRequest) -> Result<(), SubmitError> {
+        let Some(boundary) = boundary_of(work) else { return Ok(()) };
+        let Some(allowance) = self.boundaries.read().get(&boundary).cloned() else { return Ok(()) };
         let (now, maximum) = (self.environment.clock.monotonic(), allowance.quota.stored_bytes);
         if maximum > 0 {
-            let known = allowance.stored.lock().filter(|(at, _)| now < *at + STORED_READ_EVERY);
-            let actual = match known {
-                Some((_, bytes)) => bytes,
+            // An import could store gigabytes between two readings.
+            let is_append = matches!(work, WriteRequest::Append(_));
+            let actual = match allowance.recently_stored(now).filter(|_| is_append) {
+                Some(bytes) => bytes,
                 None => {
-                    let (db, boundary) = (raft.database(), request.boundary);
-                    // Apply reports a database that cannot be read.
-                    let read = self.environment.blocking(move || counters(&*db, boundary)).await;
-                    allowance.stored.lock().insert((now, read.map_or(0, |counters| counters.bytes))).1
+                    let db = raft.database();
+                    let allowance = Arc::clone(&allowance);
+                    self.environment.blocking(move || allowance.read_stored(&*db, now)).await
                 }
             };
             if actual >= maximum {
                 return Err(SubmitError::QueueFull { limit: QUOTA_STORED_BYTES_LIMIT, maximum, actual });
             }
         }
-        let bytes = request.events.iter().map(|event| event.stored.len() as u64).sum();
-        allowance.rates.lock().take([request.events.len() as u64, bytes], now)
+        allowance.rates.lock().take(events_and_bytes(work), now)
     }
+
+    /// The boundaries that are near their storage quota or over it, the fullest first. It reads from `db`.
+    pub(crate) fn filling(&self, db: &dyn Db, most: usize) -> Vec<v1::QuotaUse> {
+        let now = self.environment.clock.monotonic();
+        let mut limited = Vec::from_iter(self.boundaries.read().values().cloned());
+        limited.retain(|allowance| allowance.quota.stored_bytes > 0);
+        let uses = limited.iter().map(|allowance| v1::QuotaUse {
+            boundary: allowance.quota.boundary.clone(),
+            used_bytes: allowance.recently_stored(now).unwrap_or_else(|| allowance.read_stored(db, now)),
+            allowed_bytes: allowance.quota.stored_bytes,
+        });
+        let mut filling = Vec::from_iter(uses.filter(text::quota::is_filling));
+        filling.sort_by_cached_key(|one| (Reverse(text::quota::percent(one)), one.boundary.clone()));
+        filling.truncate(most);
+        filling
+    }
+}
+
+impl Allowance {
+    fn recently_stored(&self, now: Duration) -> Option<u64> {
+        self.stored.lock().filter(|(at, _)| now < *at + STORED_READ_EVERY).map(|(_, bytes)| bytes)
+    }
+
+    fn read_stored(&self, db: &dyn Db, now: Duration) -> u64 {
+        // Apply reports a database that cannot be read.
+        let bytes = counters(db, BoundaryHash::of(&self.quota.boundary)).map_or(0, Counters::quota_bytes);
+        *self.stored.lock() = Some((now, bytes));
+        bytes
+    }
+}
+
+/// Nothing for work that no quota limits.
+fn boundary_of(work: &WriteRequest) -> Option<BoundaryHash> {
+    match work {
+        WriteRequest::Append(request) => Some(request.boundary),
+        WriteRequest::Single(UnstampedCommand::ImportRows(import)) => Some(import.boundary),
+        WriteRequest::Single(_) => None,
+    }
+}
+
+fn events_and_bytes(work: &WriteRequest) -> [u64; 2] {
+    let counts = match work {
+        WriteRequest::Append(request) => {
+            let later_conditions = request.events.iter().flat_map(|event| &event.fire_if);
+            let conditions =
+                request.context.iter().chain(later_conditions).map(|context| context.encoded().len());
+            let events = request.events.iter().map(|event| event.stored.len());
+            [request.events.len(), events.chain(conditions).sum()]
+        }
+        WriteRequest::Single(UnstampedCommand::ImportRows(import)) => {
+            let events = import.rows.iter().filter(|(key, _)| tables::is_event_key(key));
+            [events.count(), import.rows.iter().map(|(_, value)| value.len()).sum()]
+        }
+        WriteRequest::Single(_) => [0, 0],
+    };
+    counts.map(|count| count as u64)
 }
 
 impl Rates {

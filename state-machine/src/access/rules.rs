@@ -153,6 +153,12 @@ fn check_token(source: &(impl Read + ?Sized), token: &TokenRow, now_ms: u64) -> 
 fn check_quota(source: &(impl Read + ?Sized), quota: &QuotaRow) -> Result<(), Stop> {
     let is_of_store = [ADMIN_BOUNDARY, AUDIT_BOUNDARY].contains(&&*quota.boundary);
     require(!is_of_store, "boundary", "belongs to the store, and takes no quota")?;
+    // From feature level 31 on, a name keeps its quota without a boundary. Only such a change names no incarnation.
+    if quota.incarnation == 0
+        && source.get(&AccessKind::Quota.key(&quota.boundary)).map_err(Fault::from)?.is_some()
+    {
+        return Ok(());
+    }
     let boundary = read::boundary_by_name(source, &quota.boundary)?.filter(|known| {
         known.incarnation.get() == quota.incarnation
             && !matches!(known.state, BoundaryState::Inactive | BoundaryState::Deleted)

@@ -49,7 +49,7 @@ pub(super) fn apply(
         next_id = id_after(next_id, request.events.len())?;
     }
     lists.accepted.store(state, first_event_id);
-    lists.contexts.store(state);
+    lists.contexts.store(state)?;
     state.write_entries(lists.entries);
     if next_id > first_event_id {
         let last_id = EventId::new(next_id.get() - 1)?;
@@ -153,7 +153,7 @@ fn append(
             written.first,
             context,
             Usage::saved(request.events.len()),
-        );
+        )?;
     }
     if let Some(tracking) = &request.tracking {
         tracking::advance(state, request.boundary, tracking)?;
@@ -169,7 +169,7 @@ fn append(
             let written_id = EventId::new(expired.written.first.prepare_position as u64)?;
             expiry::unlist(state, &key, expired.expires_at_ms, written_id)?;
         }
-        idempotency::record(state, &key, &save, &mut lists.accepted);
+        idempotency::record(state, &key, &save, &mut lists.accepted)?;
     }
     Ok(AppendOutcome::Written(written))
 }

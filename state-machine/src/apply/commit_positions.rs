@@ -41,6 +41,9 @@ fn commit_one(state: &mut State<'_>, commit: &PositionCommit, now_ms: u64) -> Re
         return rejected(PositionRejection::NotStored);
     }
     if commit.action == PositionAction::Delete {
+        if key.first() == Some(&tidemark_storage::tables::TRACKING) {
+            state.count_other(commit.boundary, crate::tracking::row_bytes(&key), 0)?;
+        }
         state.overlay.delete(key);
         return Ok(PositionOutcome::Committed(Position::START));
     }

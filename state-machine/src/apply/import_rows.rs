@@ -55,7 +55,11 @@ fn imported(state: &mut State<'_>, import: &ImportRows, now_ms: u64) -> Result<I
         match kind {
             Row::Event(event) if is_over(event, value, now_ms)? => {}
             Row::Event(event) => state.write_event(&boundary, event, value.clone(), now_ms, None)?,
-            Row::Other => state.overlay.put(key.clone(), value.clone()),
+            Row::Other => {
+                let key_bytes = if key.first() == Some(&tables::WRITE_CONTEXTS) { 0 } else { key.len() };
+                state.count_other(import.boundary, 0, key_bytes + value.len())?;
+                state.overlay.put(key.clone(), value.clone());
+            }
         }
     }
     Ok(ImportOutcome::Done)

@@ -34,7 +34,7 @@ pub(super) fn apply(state: &mut State<'_>, resolve: &ResolveConditional) -> Resu
         // One that does not happen takes its id too: the leader numbered them before it knew.
         next_id = id_after(next_id, usize::from(resolution.fires()))?;
     }
-    contexts.store(state);
+    contexts.store(state)?;
     if next_id > resolve.first_event_id {
         state.observe_id(EventId::new(next_id.get() - 1)?);
     }
@@ -72,7 +72,7 @@ fn resolve_one(
                     position,
                     &event.fire_if,
                     Usage::fired(event.save_id()?),
-                );
+                )?;
                 if !seeded!(FiresAgain) {
                     let happened = ConditionalEvent::Happened(position);
                     state.decide(&boundary, (&event, row_bytes), happened, now_ms)?;

@@ -245,7 +245,9 @@ pub(crate) fn take_effect(
             Boundary { state: BoundaryState::Failed, failure: error, changed_at: position, ..known }
         }
         (CatalogEvent::Deactivated(_), Some(known)) => {
-            access::forget_quota(state, &known.definition.name)?;
+            if state.cache.feature_level < crate::command::FEATURE_LEVEL_QUOTAS {
+                access::forget_quota(state, &known.definition.name)?;
+            }
             timeline::forget(state, known.incarnation)?;
             state.change_leases(|leases, rows| leases.remove_of(hash, known.incarnation, rows))?;
             Boundary {

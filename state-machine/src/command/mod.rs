@@ -135,8 +135,11 @@ pub const FEATURE_LEVEL_LARGE_STORES: u32 = tidemark_storage::tables::ZSTD_FEATU
 /// A newly declared schema is binding.
 pub const FEATURE_LEVEL_BINDING_SCHEMAS: u32 = 30;
 
+/// A quota outlives its boundary, and counts all that an append stores.
+pub const FEATURE_LEVEL_QUOTAS: u32 = 31;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_BINDING_SCHEMAS;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_QUOTAS;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

@@ -77,7 +77,7 @@ pub(crate) fn erase_tags(
         (tag.value, tag.negated, tag.erased) = (String::new(), false, true);
     }
     let erased = Bytes::from(context.encode_to_vec());
-    rewrite(state, key, row, |entry| {
+    rewrite(state, boundary, key, row, |entry| {
         if entry.position == save {
             entry.context = erased.clone();
         }

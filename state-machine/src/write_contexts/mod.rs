@@ -40,8 +40,10 @@ struct Row {
 }
 
 impl Row {
-    fn store(self, state: &mut State<'_>, boundary: BoundaryHash) {
+    fn store(self, state: &mut State<'_>, boundary: BoundaryHash) -> Result<(), Fault> {
+        state.count_other(boundary, 0, self.contexts.len())?;
         state.overlay.put(tables::write_contexts_key(boundary, self.first), self.contexts.freeze());
+        Ok(())
     }
 }
 
@@ -54,7 +56,7 @@ impl NewContexts {
         first: Position,
         context: &WriteContext,
         usage: Usage,
-    ) {
+    ) -> Result<(), Fault> {
         let usage = state.has_retention().then_some(usage);
         let is_full = |row: &Row| {
             row.contexts.len() >= ROW_BYTES_MAX
@@ -63,18 +65,19 @@ impl NewContexts {
         if self.0.get(&boundary).is_some_and(is_full)
             && let Some(full) = self.0.remove(&boundary)
         {
-            full.store(state, boundary);
+            full.store(state, boundary)?;
         }
         let row = self
             .0
             .entry(boundary)
             .or_insert_with(|| Row { first: first.parts().1, contexts: BytesMut::new() });
         Entry { position: first, usage, context: context.encoded() }.put(&mut row.contexts);
+        Ok(())
     }
 
     /// Writes the rows.
-    pub(crate) fn store(self, state: &mut State<'_>) {
-        self.0.into_iter().for_each(|(boundary, row)| row.store(state, boundary));
+    pub(crate) fn store(self, state: &mut State<'_>) -> Result<(), Fault> {
+        self.0.into_iter().try_for_each(|(boundary, row)| row.store(state, boundary))
     }
 }
 

@@ -39,7 +39,7 @@ pub(crate) fn count_gone(state: &mut State<'_>) -> Result<(), Fault> {
         };
         let of_row = gone.0.split_off(&(boundary, first_id(&key)));
         let cut = state.boundary(boundary)?.map_or(Position::NONE, |known| known.removed_to);
-        rewrite(state, key, value, |entry| {
+        rewrite(state, boundary, key, value, |entry| {
             let Some(usage) = &mut entry.usage else { return entry.position > cut };
             let Some(count) = of_row.get(&(boundary, entry.position.parts().1.get())) else { return true };
             usage.gone = usage.gone.saturating_add(*count);
@@ -66,13 +66,14 @@ pub(crate) fn remove_uncounted(state: &mut State<'_>, boundary: &mut Boundary) -
             boundary.trim.uncounted_contexts_from = EventId::MAX.get();
             return Ok(false);
         }
-        rewrite(state, key, value, |entry| entry.position > cut)?;
+        rewrite(state, boundary.hash(), key, value, |entry| entry.position > cut)?;
     }
     Ok(more)
 }
 
 pub(super) fn rewrite(
     state: &mut State<'_>,
+    boundary: BoundaryHash,
     key: Bytes,
     value: Bytes,
     mut keeps: impl FnMut(&mut Entry) -> bool,
@@ -83,6 +84,7 @@ pub(super) fn rewrite(
             entry.put(&mut row);
         }
     }
+    state.count_other(boundary, value.len(), row.len())?;
     if row.is_empty() {
         state.overlay.delete(key);
     } else if row != value {

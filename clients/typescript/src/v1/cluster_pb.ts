@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file tidemark/v1/cluster.proto.
  */
 export const file_tidemark_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIcCgxTY3J1YlJlcXVlc3QSDAoEZnVsbBgBIAEoCCIhCg1TY3J1YlJlc3BvbnNlEhAKCHNjcnViX2lkGAEgASgEIocCChRDaGFuZ2VNZW1iZXJzUmVxdWVzdBIlCgNhZGQYASABKAsyFi50aWRlbWFyay52MS5BZGRNZW1iZXJIABItCgdwcm9tb3RlGAIgASgLMhoudGlkZW1hcmsudjEuUHJvbW90ZU1lbWJlckgAEisKBnJlbW92ZRgDIAEoCzIZLnRpZGVtYXJrLnYxLlJlbW92ZU1lbWJlckgAEi0KB3JlcGxhY2UYBCABKAsyGi50aWRlbWFyay52MS5SZXBsYWNlTWVtYmVySAASMwoIdHJhbnNmZXIYBSABKAsyHy50aWRlbWFyay52MS5UcmFuc2ZlckxlYWRlcnNoaXBIAEIICgZjaGFuZ2UiKAoVQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlEg8KB25vZGVfaWQYASABKAQiXAoJQWRkTWVtYmVyEhQKDHBlZXJfYWRkcmVzcxgBIAEoCRIQCghzdG9yZV9pZBgCIAEoDBIVCg1zdGF5c19sZWFybmVyGAMgASgIEhAKCG1vdmVkX2lkGAQgASgEIiAKDVByb21vdGVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCIfCgxSZW1vdmVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCI2Cg1SZXBsYWNlTWVtYmVyEg8KB25vZGVfaWQYASABKAQSFAoMc3VjY2Vzc29yX2lkGAIgASgEIiUKElRyYW5zZmVyTGVhZGVyc2hpcBIPCgdub2RlX2lkGAEgASgEIhcKFUdldENsdXN0ZXJJbmZvUmVxdWVzdCLDAgoWR2V0Q2x1c3RlckluZm9SZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgMEhAKCGdyb3VwX2lkGAIgASgNEg8KB25vZGVfaWQYAyABKAQSEQoJbGVhZGVyX2lkGAQgASgEEgwKBHRlcm0YBSABKAQSKAoHbWVtYmVycxgGIAMoCzIXLnRpZGVtYXJrLnYxLk1lbWJlckluZm8SGwoTbWF4X2Nsb2NrX29mZnNldF9tcxgHIAEoBBIVCg1mZWF0dXJlX2xldmVsGAggASgNEhgKEGNsdXN0ZXJfaWRlbnRpdHkYCSABKAkSFAoMc2NydWJfd2FudGVkGAogASgEEhYKDnNjcnViX2ZpbmlzaGVkGAsgASgEEisKB2FyY2hpdmUYDCABKAsyGi50aWRlbWFyay52MS5BcmNoaXZlU3RhdHVzIi0KE0dldE5vZGVTdGF0ZVJlcXVlc3QSFgoOY2hlY2tfc2NoZWR1bGUYASABKAgisQEKFEdldE5vZGVTdGF0ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAQSJQoFc3RhdGUYAiABKA4yFi50aWRlbWFyay52MS5Ob2RlU3RhdGUSHgoRcXVvcnVtX2NvbnRhY3RfbXMYAyABKARIAIgBARIVCg13YWxsX2Nsb2NrX21zGAQgASgEEhQKDHVuZGVjaWRlZF9tcxgFIAEoBEIUChJfcXVvcnVtX2NvbnRhY3RfbXMizgwKCk1lbWJlckluZm8SDwoHbm9kZV9pZBgBIAEoBBIUCgxwZWVyX2FkZHJlc3MYAiABKAkSFgoOY2xpZW50X2FkZHJlc3MYAyABKAkSDQoFdm90ZXIYBCABKAgSEQoJcmVhY2hhYmxlGAUgASgIEg8KB3Byb2JsZW0YBiABKAkSHwoEcm9sZRgHIAEoDjIRLnRpZGVtYXJrLnYxLlJvbGUSDwoHdmVyc2lvbhgIIAEoCRIOCgZlbmdpbmUYCSABKAkSDAoEdGVybRgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIdChVkdXJhYmxlX2FwcGxpZWRfaW5kZXgYDiABKAQSFwoPZmlyc3RfbG9nX2luZGV4GA8gASgEEhEKCWxvZ19ieXRlcxgQIAEoBBIWCg5kYXRhYmFzZV9ieXRlcxgRIAEoBBIVCg1sYXN0X2V2ZW50X2lkGBIgASgEEhAKCGNsb2NrX21zGBMgASgEEhEKCXVwdGltZV9tcxgUIAEoBBITCgtsYWdfZW50cmllcxgVIAEoBBIUCgxmc3luY19wNTBfdXMYFiABKAQSFAoMZnN5bmNfcDk5X3VzGBcgASgEEhQKDG5hdHNfcHJvYmxlbRgYIAEoCRIVCg1iZWNvbWVzX3ZvdGVyGBkgASgIEhAKCHN0b3JlX2lkGBogASgMEhwKD2Nsb2NrX29mZnNldF9tcxgbIAEoEkgAiAEBEhwKD3N0YW1wX29mZnNldF9tcxgcIAEoEkgBiAEBEhUKDWZlYXR1cmVfbGV2ZWwYHSABKA0SFwoKZnJlZV9ieXRlcxgeIAEoBEgCiAEBEhYKDm1pbl9mcmVlX2J5dGVzGB8gASgEEjcKEWNvc3RseV9jb25kaXRpb25zGCAgAygLMhwudGlkZW1hcmsudjEuQ29zdGx5Q29uZGl0aW9uEhIKCmRpc2tfYnl0ZXMYISABKAQSJgoZY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgiIAEoBEgDiAEBEisKHnBlZXJfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgjIAEoBEgEiAEBEhQKDGRpc2tfcHJvYmxlbRgkIAEoCRIQCghzY3J1YmJlZBglIAEoBBIWCg5zY3J1Yl9hY3Rpdml0eRgmIAEoCRIQCghkcmFpbmluZxgnIAEoCBIfChdyZW1vdmFsX3dhaXRzX2Zvcl9jbG9jaxgoIAEoCBIaChJhcmNoaXZlX2NvbmZpZ3VyZWQYKSABKAgSFwoPYXJjaGl2ZV9wcm9ibGVtGCogASgJEhoKEmFyY2hpdmVfaGVsZF9ieXRlcxgrIAEoBBIlCh1ib3VuZGFyaWVzX3dpdGhfdW5rbm93bl9uYW1lcxgsIAMoCRIcCg9pbmRleGVkX3BlcmNlbnQYLSABKA1IBYgBARIqCgpvcGVyYXRpb25zGC4gAygLMhYudGlkZW1hcmsudjEuT3BlcmF0aW9uEhwKFHNuYXBzaG90X25lZWRzX2J5dGVzGC8gASgEEhsKDmNvbW1pdF93YWl0X21zGDAgASgESAaIAQESHQoQYWJzdGFpbmVkX21zX2FnbxgxIAEoBEgHiAEBEi0KC3JlcGxpY2F0aW9uGDIgASgLMhgudGlkZW1hcmsudjEuUmVwbGljYXRpb24SJgoZZm9yd2FyZGluZ19zdGFsbGVkX21zX2FnbxgzIAEoBEgIiAEBEhsKE29sZF9jb21taXR0ZWRfaW5kZXgYNCABKAQSHAoUc2VydmVzX2lmX3N1cGVyc2VkZWQYNSABKAhCEgoQX2Nsb2NrX29mZnNldF9tc0ISChBfc3RhbXBfb2Zmc2V0X21zQg0KC19mcmVlX2J5dGVzQhwKGl9jZXJ0aWZpY2F0ZV9leHBpcmVzX2F0X21zQiEKH19wZWVyX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXNCEgoQX2luZGV4ZWRfcGVyY2VudEIRCg9fY29tbWl0X3dhaXRfbXNCEwoRX2Fic3RhaW5lZF9tc19hZ29CHAoaX2ZvcndhcmRpbmdfc3RhbGxlZF9tc19hZ28izwEKC1JlcGxpY2F0aW9uEg8KB3dhaXRfbXMYASABKAQSFQoNYXBwbHlfd2FpdF9tcxgCIAEoBBIRCglzaWxlbnRfbXMYAyABKAQSHQoQYnl0ZXNfcGVyX3NlY29uZBgEIAEoBEgAiAEBEhQKDGlzX2Rpc2tfYnVzeRgFIAEoCBINCgVlcnJvchgGIAEoCRISCgppc19yZWZ1c2VkGAcgASgIEhgKEGhhc19sb3N0X2VudHJpZXMYCCABKAhCEwoRX2J5dGVzX3Blcl9zZWNvbmQiTAoJT3BlcmF0aW9uEgwKBHdoYXQYASABKAkSDwoHcGVyY2VudBgCIAEoDRIUCgdsZWZ0X21zGAMgASgESACIAQFCCgoIX2xlZnRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSIUChJHZXRBY3Rpdml0eVJlcXVlc3QiXQoTR2V0QWN0aXZpdHlSZXNwb25zZRIsCgdtaW51dGVzGAEgAygLMhsudGlkZW1hcmsudjEuQWN0aXZpdHlNaW51dGUSGAoQbWlzc2luZ19ub2RlX2lkcxgCIAMoBCJcCg5BY3Rpdml0eU1pbnV0ZRIQCghzdGFydF9tcxgBIAEoBBINCgVzYXZlcxgCIAEoBBIRCgljb25mbGljdHMYAyABKAQSFgoObGF0ZW5jeV9wOTlfdXMYBCABKAQiLQoMRHJhaW5SZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSDAoEdW5kbxgCIAEoCCIkCg1EcmFpblJlc3BvbnNlEhMKC3dhaXRpbmdfZm9yGAEgASgJIkkKFkxpc3RDb25uZWN0aW9uc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIPCgdmcm9tX2lkGAIgASgEEg0KBWNvdW50GAMgASgNIl4KF0xpc3RDb25uZWN0aW9uc1Jlc3BvbnNlEjIKC2Nvbm5lY3Rpb25zGAEgAygLMh0udGlkZW1hcmsudjEuQ2xpZW50Q29ubmVjdGlvbhIPCgduZXh0X2lkGAIgASgEIrIBChBDbGllbnRDb25uZWN0aW9uEgoKAmlkGAEgASgEEg8KB2FkZHJlc3MYAiABKAkSEQoJZW5jcnlwdGVkGAMgASgIEgwKBHVzZXIYBCABKAkSEgoKdXNlcl9hZ2VudBgFIAEoCRIOCgZhZ2VfbXMYBiABKAQSDQoFY2FsbHMYByABKAQSLQoHcmVhZGVycxgIIAMoCzIcLnRpZGVtYXJrLnYxLkNvbm5lY3RlZFJlYWRlciKTAQoPQ29ubmVjdGVkUmVhZGVyEhAKCGJvdW5kYXJ5GAEgASgJEgwKBG5hbWUYAiABKAkSDQoFZ3JvdXAYAyABKAkSFwoPc3Vic2NyaXB0aW9uX2lkGAQgASgEEhIKCmxhZ19ldmVudHMYBSABKAQSDgoGbGFnX21zGAYgASgEEhQKDGxhZ19pc19leGFjdBgHIAEoCCIoChVHZXREaWFnbm9zdGljc1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBCJeChZHZXREaWFnbm9zdGljc1Jlc3BvbnNlEhUKDWNvbmZpZ3VyYXRpb24YASABKAkSDwoHbWV0cmljcxgCIAEoCRILCgNsb2cYAyABKAkSDwoHdGhyZWFkcxgEIAEoCSKMAgoNQXJjaGl2ZVN0YXR1cxIoCgVzdGF0ZRgBIAEoDjIZLnRpZGVtYXJrLnYxLkFyY2hpdmVTdGF0ZRIQCgh0aW1lbGluZRgCIAEoBBIPCgdrZWVwX21zGAMgASgEEhUKDWJhc2VfZXZlcnlfbXMYBCABKAQSEQoJd3JpdGVyX2lkGAUgASgEEg4KBmxhZ19tcxgGIAEoBBIrCgd3aW5kb3dzGAcgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdxISCgpiYXNlX2F0X21zGAggASgEEhIKCm5lZWRzX2Jhc2UYCSABKAgSDAoEZ2FwcxgKIAEoBBIRCglzY3J1YmJpbmcYCyABKAgiQQoNQXJjaGl2ZVdpbmRvdxIQCgh0aW1lbGluZRgBIAEoBBIPCgdmcm9tX21zGAIgASgEEg0KBXRvX21zGAMgASgEIngKE1N0YXJ0QXJjaGl2ZVJlcXVlc3QSDwoHa2VlcF9tcxgBIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAIgASgEEhEKCXRha2Vfb3ZlchgDIAEoCBIPCgdjb25maXJtGAQgASgIEhUKDXVuZG9fZXJhc3VyZXMYBSABKAgi2AEKFFN0YXJ0QXJjaGl2ZVJlc3BvbnNlEg8KB3N0YXJ0ZWQYASABKAgSEAoIdGltZWxpbmUYAiABKAQSDwoHa2VlcF9tcxgDIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAQgASgEEhsKE2VuZGVkX3dyaXR0ZW5fYXRfbXMYBSABKAQSKAoEbG9zdBgGIAMoCzIaLnRpZGVtYXJrLnYxLkFyY2hpdmVXaW5kb3cSFQoNZW5kZWRfY2x1c3RlchgHIAEoCRIXCg91bmRvbmVfZXJhc3VyZXMYCCADKAkiFAoSU3RvcEFyY2hpdmVSZXF1ZXN0IhUKE1N0b3BBcmNoaXZlUmVzcG9uc2UiFQoTRmx1c2hBcmNoaXZlUmVxdWVzdCIwChRGbHVzaEFyY2hpdmVSZXNwb25zZRIYChByZXN0b3JhYmxlX3RvX21zGAEgASgEIiYKE1NjcnViQXJjaGl2ZVJlcXVlc3QSDwoHY29uZmlybRgBIAEoCCJSChRTY3J1YkFyY2hpdmVSZXNwb25zZRIQCghzY3J1Yl9pZBgBIAEoBBIoCgRsb3N0GAIgAygLMhoudGlkZW1hcmsudjEuQXJjaGl2ZVdpbmRvdyInChRSZXBhaXJBcmNoaXZlUmVxdWVzdBIPCgdjb25maXJtGAEgASgIIk0KFVJlcGFpckFyY2hpdmVSZXNwb25zZRIaChJyZXN0b3JhYmxlX2Zyb21fbXMYASABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgCIAEoBCqNAQoJTm9kZVN0YXRlEhoKFk5PREVfU1RBVEVfVU5TUEVDSUZJRUQQABIWChJOT0RFX1NUQVRFX1NFUlZJTkcQARIYChROT0RFX1NUQVRFX05PX0xFQURFUhACEhkKFU5PREVfU1RBVEVfUkVDT1ZFUklORxADEhcKE05PREVfU1RBVEVfU1RPUFBJTkcQBCpmCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIPCgtST0xFX0xFQURFUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEhAKDFJPTEVfTEVBUk5FUhAEKoEBCgxBcmNoaXZlU3RhdGUSHQoZQVJDSElWRV9TVEFURV9VTlNQRUNJRklFRBAAEhkKFUFSQ0hJVkVfU1RBVEVfU1RBUlRFRBABEhkKFUFSQ0hJVkVfU1RBVEVfU1RPUFBFRBACEhwKGEFSQ0hJVkVfU1RBVEVfU1VQRVJTRURFRBADMqMJCgdDbHVzdGVyElkKDkdldENsdXN0ZXJJbmZvEiIudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXF1ZXN0GiMudGlkZW1hcmsudjEuR2V0Q2x1c3RlckluZm9SZXNwb25zZRJTCgxHZXROb2RlU3RhdGUSIC50aWRlbWFyay52MS5HZXROb2RlU3RhdGVSZXF1ZXN0GiEudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVzcG9uc2USUAoLR2V0QWN0aXZpdHkSHy50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlcXVlc3QaIC50aWRlbWFyay52MS5HZXRBY3Rpdml0eVJlc3BvbnNlElwKD0NvbXBhcmVSZXBsaWNhcxIjLnRpZGVtYXJrLnYxLkNvbXBhcmVSZXBsaWNhc1JlcXVlc3QaJC50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXNwb25zZRJWCg1DaGFuZ2VNZW1iZXJzEiEudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1JlcXVlc3QaIi50aWRlbWFyay52MS5DaGFuZ2VNZW1iZXJzUmVzcG9uc2USPgoFU2NydWISGS50aWRlbWFyay52MS5TY3J1YlJlcXVlc3QaGi50aWRlbWFyay52MS5TY3J1YlJlc3BvbnNlEj4KBURyYWluEhkudGlkZW1hcmsudjEuRHJhaW5SZXF1ZXN0GhoudGlkZW1hcmsudjEuRHJhaW5SZXNwb25zZRJcCg9MaXN0Q29ubmVjdGlvbnMSIy50aWRlbWFyay52MS5MaXN0Q29ubmVjdGlvbnNSZXF1ZXN0GiQudGlkZW1hcmsudjEuTGlzdENvbm5lY3Rpb25zUmVzcG9uc2USWQoOR2V0RGlhZ25vc3RpY3MSIi50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1JlcXVlc3QaIy50aWRlbWFyay52MS5HZXREaWFnbm9zdGljc1Jlc3BvbnNlElMKDFN0YXJ0QXJjaGl2ZRIgLnRpZGVtYXJrLnYxLlN0YXJ0QXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5TdGFydEFyY2hpdmVSZXNwb25zZRJQCgtTdG9wQXJjaGl2ZRIfLnRpZGVtYXJrLnYxLlN0b3BBcmNoaXZlUmVxdWVzdBogLnRpZGVtYXJrLnYxLlN0b3BBcmNoaXZlUmVzcG9uc2USUwoMRmx1c2hBcmNoaXZlEiAudGlkZW1hcmsudjEuRmx1c2hBcmNoaXZlUmVxdWVzdBohLnRpZGVtYXJrLnYxLkZsdXNoQXJjaGl2ZVJlc3BvbnNlElMKDFNjcnViQXJjaGl2ZRIgLnRpZGVtYXJrLnYxLlNjcnViQXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5TY3J1YkFyY2hpdmVSZXNwb25zZRJWCg1SZXBhaXJBcmNoaXZlEiEudGlkZW1hcmsudjEuUmVwYWlyQXJjaGl2ZVJlcXVlc3QaIi50aWRlbWFyay52MS5SZXBhaXJBcmNoaXZlUmVzcG9uc2ViBnByb3RvMw");
+  fileDesc("Chl0aWRlbWFyay92MS9jbHVzdGVyLnByb3RvEgt0aWRlbWFyay52MSIcCgxTY3J1YlJlcXVlc3QSDAoEZnVsbBgBIAEoCCIhCg1TY3J1YlJlc3BvbnNlEhAKCHNjcnViX2lkGAEgASgEIocCChRDaGFuZ2VNZW1iZXJzUmVxdWVzdBIlCgNhZGQYASABKAsyFi50aWRlbWFyay52MS5BZGRNZW1iZXJIABItCgdwcm9tb3RlGAIgASgLMhoudGlkZW1hcmsudjEuUHJvbW90ZU1lbWJlckgAEisKBnJlbW92ZRgDIAEoCzIZLnRpZGVtYXJrLnYxLlJlbW92ZU1lbWJlckgAEi0KB3JlcGxhY2UYBCABKAsyGi50aWRlbWFyay52MS5SZXBsYWNlTWVtYmVySAASMwoIdHJhbnNmZXIYBSABKAsyHy50aWRlbWFyay52MS5UcmFuc2ZlckxlYWRlcnNoaXBIAEIICgZjaGFuZ2UiKAoVQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlEg8KB25vZGVfaWQYASABKAQiXAoJQWRkTWVtYmVyEhQKDHBlZXJfYWRkcmVzcxgBIAEoCRIQCghzdG9yZV9pZBgCIAEoDBIVCg1zdGF5c19sZWFybmVyGAMgASgIEhAKCG1vdmVkX2lkGAQgASgEIiAKDVByb21vdGVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCIfCgxSZW1vdmVNZW1iZXISDwoHbm9kZV9pZBgBIAEoBCI2Cg1SZXBsYWNlTWVtYmVyEg8KB25vZGVfaWQYASABKAQSFAoMc3VjY2Vzc29yX2lkGAIgASgEIiUKElRyYW5zZmVyTGVhZGVyc2hpcBIPCgdub2RlX2lkGAEgASgEIhcKFUdldENsdXN0ZXJJbmZvUmVxdWVzdCLDAgoWR2V0Q2x1c3RlckluZm9SZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgMEhAKCGdyb3VwX2lkGAIgASgNEg8KB25vZGVfaWQYAyABKAQSEQoJbGVhZGVyX2lkGAQgASgEEgwKBHRlcm0YBSABKAQSKAoHbWVtYmVycxgGIAMoCzIXLnRpZGVtYXJrLnYxLk1lbWJlckluZm8SGwoTbWF4X2Nsb2NrX29mZnNldF9tcxgHIAEoBBIVCg1mZWF0dXJlX2xldmVsGAggASgNEhgKEGNsdXN0ZXJfaWRlbnRpdHkYCSABKAkSFAoMc2NydWJfd2FudGVkGAogASgEEhYKDnNjcnViX2ZpbmlzaGVkGAsgASgEEisKB2FyY2hpdmUYDCABKAsyGi50aWRlbWFyay52MS5BcmNoaXZlU3RhdHVzIi0KE0dldE5vZGVTdGF0ZVJlcXVlc3QSFgoOY2hlY2tfc2NoZWR1bGUYASABKAgisQEKFEdldE5vZGVTdGF0ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAQSJQoFc3RhdGUYAiABKA4yFi50aWRlbWFyay52MS5Ob2RlU3RhdGUSHgoRcXVvcnVtX2NvbnRhY3RfbXMYAyABKARIAIgBARIVCg13YWxsX2Nsb2NrX21zGAQgASgEEhQKDHVuZGVjaWRlZF9tcxgFIAEoBEIUChJfcXVvcnVtX2NvbnRhY3RfbXMi/QwKCk1lbWJlckluZm8SDwoHbm9kZV9pZBgBIAEoBBIUCgxwZWVyX2FkZHJlc3MYAiABKAkSFgoOY2xpZW50X2FkZHJlc3MYAyABKAkSDQoFdm90ZXIYBCABKAgSEQoJcmVhY2hhYmxlGAUgASgIEg8KB3Byb2JsZW0YBiABKAkSHwoEcm9sZRgHIAEoDjIRLnRpZGVtYXJrLnYxLlJvbGUSDwoHdmVyc2lvbhgIIAEoCRIOCgZlbmdpbmUYCSABKAkSDAoEdGVybRgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIdChVkdXJhYmxlX2FwcGxpZWRfaW5kZXgYDiABKAQSFwoPZmlyc3RfbG9nX2luZGV4GA8gASgEEhEKCWxvZ19ieXRlcxgQIAEoBBIWCg5kYXRhYmFzZV9ieXRlcxgRIAEoBBIVCg1sYXN0X2V2ZW50X2lkGBIgASgEEhAKCGNsb2NrX21zGBMgASgEEhEKCXVwdGltZV9tcxgUIAEoBBITCgtsYWdfZW50cmllcxgVIAEoBBIUCgxmc3luY19wNTBfdXMYFiABKAQSFAoMZnN5bmNfcDk5X3VzGBcgASgEEhQKDG5hdHNfcHJvYmxlbRgYIAEoCRIVCg1iZWNvbWVzX3ZvdGVyGBkgASgIEhAKCHN0b3JlX2lkGBogASgMEhwKD2Nsb2NrX29mZnNldF9tcxgbIAEoEkgAiAEBEhwKD3N0YW1wX29mZnNldF9tcxgcIAEoEkgBiAEBEhUKDWZlYXR1cmVfbGV2ZWwYHSABKA0SFwoKZnJlZV9ieXRlcxgeIAEoBEgCiAEBEhYKDm1pbl9mcmVlX2J5dGVzGB8gASgEEjcKEWNvc3RseV9jb25kaXRpb25zGCAgAygLMhwudGlkZW1hcmsudjEuQ29zdGx5Q29uZGl0aW9uEhIKCmRpc2tfYnl0ZXMYISABKAQSJgoZY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgiIAEoBEgDiAEBEisKHnBlZXJfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tcxgjIAEoBEgEiAEBEhQKDGRpc2tfcHJvYmxlbRgkIAEoCRIQCghzY3J1YmJlZBglIAEoBBIWCg5zY3J1Yl9hY3Rpdml0eRgmIAEoCRIQCghkcmFpbmluZxgnIAEoCBIfChdyZW1vdmFsX3dhaXRzX2Zvcl9jbG9jaxgoIAEoCBIaChJhcmNoaXZlX2NvbmZpZ3VyZWQYKSABKAgSFwoPYXJjaGl2ZV9wcm9ibGVtGCogASgJEhoKEmFyY2hpdmVfaGVsZF9ieXRlcxgrIAEoBBIlCh1ib3VuZGFyaWVzX3dpdGhfdW5rbm93bl9uYW1lcxgsIAMoCRIcCg9pbmRleGVkX3BlcmNlbnQYLSABKA1IBYgBARIqCgpvcGVyYXRpb25zGC4gAygLMhYudGlkZW1hcmsudjEuT3BlcmF0aW9uEhwKFHNuYXBzaG90X25lZWRzX2J5dGVzGC8gASgEEhsKDmNvbW1pdF93YWl0X21zGDAgASgESAaIAQESHQoQYWJzdGFpbmVkX21zX2FnbxgxIAEoBEgHiAEBEi0KC3JlcGxpY2F0aW9uGDIgASgLMhgudGlkZW1hcmsudjEuUmVwbGljYXRpb24SJgoZZm9yd2FyZGluZ19zdGFsbGVkX21zX2FnbxgzIAEoBEgIiAEBEhsKE29sZF9jb21taXR0ZWRfaW5kZXgYNCABKAQSHAoUc2VydmVzX2lmX3N1cGVyc2VkZWQYNSABKAgSLQoOZmlsbGluZ19xdW90YXMYNiADKAsyFS50aWRlbWFyay52MS5RdW90YVVzZUISChBfY2xvY2tfb2Zmc2V0X21zQhIKEF9zdGFtcF9vZmZzZXRfbXNCDQoLX2ZyZWVfYnl0ZXNCHAoaX2NlcnRpZmljYXRlX2V4cGlyZXNfYXRfbXNCIQofX3BlZXJfY2VydGlmaWNhdGVfZXhwaXJlc19hdF9tc0ISChBfaW5kZXhlZF9wZXJjZW50QhEKD19jb21taXRfd2FpdF9tc0ITChFfYWJzdGFpbmVkX21zX2Fnb0IcChpfZm9yd2FyZGluZ19zdGFsbGVkX21zX2FnbyJHCghRdW90YVVzZRIQCghib3VuZGFyeRgBIAEoCRISCgp1c2VkX2J5dGVzGAIgASgEEhUKDWFsbG93ZWRfYnl0ZXMYAyABKAQizwEKC1JlcGxpY2F0aW9uEg8KB3dhaXRfbXMYASABKAQSFQoNYXBwbHlfd2FpdF9tcxgCIAEoBBIRCglzaWxlbnRfbXMYAyABKAQSHQoQYnl0ZXNfcGVyX3NlY29uZBgEIAEoBEgAiAEBEhQKDGlzX2Rpc2tfYnVzeRgFIAEoCBINCgVlcnJvchgGIAEoCRISCgppc19yZWZ1c2VkGAcgASgIEhgKEGhhc19sb3N0X2VudHJpZXMYCCABKAhCEwoRX2J5dGVzX3Blcl9zZWNvbmQiTAoJT3BlcmF0aW9uEgwKBHdoYXQYASABKAkSDwoHcGVyY2VudBgCIAEoDRIUCgdsZWZ0X21zGAMgASgESACIAQFCCgoIX2xlZnRfbXMiSwoPQ29zdGx5Q29uZGl0aW9uEhAKCGJvdW5kYXJ5GAEgASgJEg4KBmZpZWxkcxgCIAMoCRIWCg5idWRnZXRfcGVyY2VudBgDIAEoDSIsChZDb21wYXJlUmVwbGljYXNSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYASABKA0iVgoXQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USDQoFZXF1YWwYASABKAgSLAoIcmVwbGljYXMYAiADKAsyGi50aWRlbWFyay52MS5SZXBsaWNhRGlnZXN0ImsKDVJlcGxpY2FEaWdlc3QSDwoHbm9kZV9pZBgBIAEoBBIOCgZkaWdlc3QYAiABKAwSFQoNYXBwbGllZF9pbmRleBgDIAEoBBIRCglyb3dfY291bnQYBCABKAQSDwoHcHJvYmxlbRgFIAEoCSIUChJHZXRBY3Rpdml0eVJlcXVlc3QiuwEKE0dldEFjdGl2aXR5UmVzcG9uc2USLAoHbWludXRlcxgBIAMoCzIbLnRpZGVtYXJrLnYxLkFjdGl2aXR5TWludXRlEhgKEG1pc3Npbmdfbm9kZV9pZHMYAiADKAQSMQoKYm91bmRhcmllcxgDIAMoCzIdLnRpZGVtYXJrLnYxLkJvdW5kYXJ5QWN0aXZpdHkSKQoHbWVtYmVycxgEIAMoCzIYLnRpZGVtYXJrLnYxLk1lbWJlclVzYWdlIj8KEEJvdW5kYXJ5QWN0aXZpdHkSEAoIYm91bmRhcnkYASABKAkSGQoRZXZlbnRzX3Blcl9taW51dGUYAiABKAQiXgoLTWVtYmVyVXNhZ2USDwoHbm9kZV9pZBgBIAEoBBIUCgxtZW1vcnlfYnl0ZXMYAiABKAQSFAoMcHJvY2Vzc29yX21zGAMgASgEEhIKCmVsYXBzZWRfbXMYBCABKAQiXAoOQWN0aXZpdHlNaW51dGUSEAoIc3RhcnRfbXMYASABKAQSDQoFc2F2ZXMYAiABKAQSEQoJY29uZmxpY3RzGAMgASgEEhYKDmxhdGVuY3lfcDk5X3VzGAQgASgEIi0KDERyYWluUmVxdWVzdBIPCgdub2RlX2lkGAEgASgEEgwKBHVuZG8YAiABKAgiJAoNRHJhaW5SZXNwb25zZRITCgt3YWl0aW5nX2ZvchgBIAEoCSJJChZMaXN0Q29ubmVjdGlvbnNSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSDwoHZnJvbV9pZBgCIAEoBBINCgVjb3VudBgDIAEoDSJeChdMaXN0Q29ubmVjdGlvbnNSZXNwb25zZRIyCgtjb25uZWN0aW9ucxgBIAMoCzIdLnRpZGVtYXJrLnYxLkNsaWVudENvbm5lY3Rpb24SDwoHbmV4dF9pZBgCIAEoBCKyAQoQQ2xpZW50Q29ubmVjdGlvbhIKCgJpZBgBIAEoBBIPCgdhZGRyZXNzGAIgASgJEhEKCWVuY3J5cHRlZBgDIAEoCBIMCgR1c2VyGAQgASgJEhIKCnVzZXJfYWdlbnQYBSABKAkSDgoGYWdlX21zGAYgASgEEg0KBWNhbGxzGAcgASgEEi0KB3JlYWRlcnMYCCADKAsyHC50aWRlbWFyay52MS5Db25uZWN0ZWRSZWFkZXIikwEKD0Nvbm5lY3RlZFJlYWRlchIQCghib3VuZGFyeRgBIAEoCRIMCgRuYW1lGAIgASgJEg0KBWdyb3VwGAMgASgJEhcKD3N1YnNjcmlwdGlvbl9pZBgEIAEoBBISCgpsYWdfZXZlbnRzGAUgASgEEg4KBmxhZ19tcxgGIAEoBBIUCgxsYWdfaXNfZXhhY3QYByABKAgiKAoVR2V0RGlhZ25vc3RpY3NSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQiXgoWR2V0RGlhZ25vc3RpY3NSZXNwb25zZRIVCg1jb25maWd1cmF0aW9uGAEgASgJEg8KB21ldHJpY3MYAiABKAkSCwoDbG9nGAMgASgJEg8KB3RocmVhZHMYBCABKAkijAIKDUFyY2hpdmVTdGF0dXMSKAoFc3RhdGUYASABKA4yGS50aWRlbWFyay52MS5BcmNoaXZlU3RhdGUSEAoIdGltZWxpbmUYAiABKAQSDwoHa2VlcF9tcxgDIAEoBBIVCg1iYXNlX2V2ZXJ5X21zGAQgASgEEhEKCXdyaXRlcl9pZBgFIAEoBBIOCgZsYWdfbXMYBiABKAQSKwoHd2luZG93cxgHIAMoCzIaLnRpZGVtYXJrLnYxLkFyY2hpdmVXaW5kb3cSEgoKYmFzZV9hdF9tcxgIIAEoBBISCgpuZWVkc19iYXNlGAkgASgIEgwKBGdhcHMYCiABKAQSEQoJc2NydWJiaW5nGAsgASgIIkEKDUFyY2hpdmVXaW5kb3cSEAoIdGltZWxpbmUYASABKAQSDwoHZnJvbV9tcxgCIAEoBBINCgV0b19tcxgDIAEoBCJ4ChNTdGFydEFyY2hpdmVSZXF1ZXN0Eg8KB2tlZXBfbXMYASABKAQSFQoNYmFzZV9ldmVyeV9tcxgCIAEoBBIRCgl0YWtlX292ZXIYAyABKAgSDwoHY29uZmlybRgEIAEoCBIVCg11bmRvX2VyYXN1cmVzGAUgASgIItgBChRTdGFydEFyY2hpdmVSZXNwb25zZRIPCgdzdGFydGVkGAEgASgIEhAKCHRpbWVsaW5lGAIgASgEEg8KB2tlZXBfbXMYAyABKAQSFQoNYmFzZV9ldmVyeV9tcxgEIAEoBBIbChNlbmRlZF93cml0dGVuX2F0X21zGAUgASgEEigKBGxvc3QYBiADKAsyGi50aWRlbWFyay52MS5BcmNoaXZlV2luZG93EhUKDWVuZGVkX2NsdXN0ZXIYByABKAkSFwoPdW5kb25lX2VyYXN1cmVzGAggAygJIhQKElN0b3BBcmNoaXZlUmVxdWVzdCIVChNTdG9wQXJjaGl2ZVJlc3BvbnNlIhUKE0ZsdXNoQXJjaGl2ZVJlcXVlc3QiMAoURmx1c2hBcmNoaXZlUmVzcG9uc2USGAoQcmVzdG9yYWJsZV90b19tcxgBIAEoBCImChNTY3J1YkFyY2hpdmVSZXF1ZXN0Eg8KB2NvbmZpcm0YASABKAgiUgoUU2NydWJBcmNoaXZlUmVzcG9uc2USEAoIc2NydWJfaWQYASABKAQSKAoEbG9zdBgCIAMoCzIaLnRpZGVtYXJrLnYxLkFyY2hpdmVXaW5kb3ciJwoUUmVwYWlyQXJjaGl2ZVJlcXVlc3QSDwoHY29uZmlybRgBIAEoCCJNChVSZXBhaXJBcmNoaXZlUmVzcG9uc2USGgoScmVzdG9yYWJsZV9mcm9tX21zGAEgASgEEhgKEHJlc3RvcmFibGVfdG9fbXMYAiABKAQqjQEKCU5vZGVTdGF0ZRIaChZOT0RFX1NUQVRFX1VOU1BFQ0lGSUVEEAASFgoSTk9ERV9TVEFURV9TRVJWSU5HEAESGAoUTk9ERV9TVEFURV9OT19MRUFERVIQAhIZChVOT0RFX1NUQVRFX1JFQ09WRVJJTkcQAxIXChNOT0RFX1NUQVRFX1NUT1BQSU5HEAQqZgoEUm9sZRIUChBST0xFX1VOU1BFQ0lGSUVEEAASDwoLUk9MRV9MRUFERVIQARIRCg1ST0xFX0ZPTExPV0VSEAISEgoOUk9MRV9DQU5ESURBVEUQAxIQCgxST0xFX0xFQVJORVIQBCqBAQoMQXJjaGl2ZVN0YXRlEh0KGUFSQ0hJVkVfU1RBVEVfVU5TUEVDSUZJRUQQABIZChVBUkNISVZFX1NUQVRFX1NUQVJURUQQARIZChVBUkNISVZFX1NUQVRFX1NUT1BQRUQQAhIcChhBUkNISVZFX1NUQVRFX1NVUEVSU0VERUQQAzKjCQoHQ2x1c3RlchJZCg5HZXRDbHVzdGVySW5mbxIiLnRpZGVtYXJrLnYxLkdldENsdXN0ZXJJbmZvUmVxdWVzdBojLnRpZGVtYXJrLnYxLkdldENsdXN0ZXJJbmZvUmVzcG9uc2USUwoMR2V0Tm9kZVN0YXRlEiAudGlkZW1hcmsudjEuR2V0Tm9kZVN0YXRlUmVxdWVzdBohLnRpZGVtYXJrLnYxLkdldE5vZGVTdGF0ZVJlc3BvbnNlElAKC0dldEFjdGl2aXR5Eh8udGlkZW1hcmsudjEuR2V0QWN0aXZpdHlSZXF1ZXN0GiAudGlkZW1hcmsudjEuR2V0QWN0aXZpdHlSZXNwb25zZRJcCg9Db21wYXJlUmVwbGljYXMSIy50aWRlbWFyay52MS5Db21wYXJlUmVwbGljYXNSZXF1ZXN0GiQudGlkZW1hcmsudjEuQ29tcGFyZVJlcGxpY2FzUmVzcG9uc2USVgoNQ2hhbmdlTWVtYmVycxIhLnRpZGVtYXJrLnYxLkNoYW5nZU1lbWJlcnNSZXF1ZXN0GiIudGlkZW1hcmsudjEuQ2hhbmdlTWVtYmVyc1Jlc3BvbnNlEj4KBVNjcnViEhkudGlkZW1hcmsudjEuU2NydWJSZXF1ZXN0GhoudGlkZW1hcmsudjEuU2NydWJSZXNwb25zZRI+CgVEcmFpbhIZLnRpZGVtYXJrLnYxLkRyYWluUmVxdWVzdBoaLnRpZGVtYXJrLnYxLkRyYWluUmVzcG9uc2USXAoPTGlzdENvbm5lY3Rpb25zEiMudGlkZW1hcmsudjEuTGlzdENvbm5lY3Rpb25zUmVxdWVzdBokLnRpZGVtYXJrLnYxLkxpc3RDb25uZWN0aW9uc1Jlc3BvbnNlElkKDkdldERpYWdub3N0aWNzEiIudGlkZW1hcmsudjEuR2V0RGlhZ25vc3RpY3NSZXF1ZXN0GiMudGlkZW1hcmsudjEuR2V0RGlhZ25vc3RpY3NSZXNwb25zZRJTCgxTdGFydEFyY2hpdmUSIC50aWRlbWFyay52MS5TdGFydEFyY2hpdmVSZXF1ZXN0GiEudGlkZW1hcmsudjEuU3RhcnRBcmNoaXZlUmVzcG9uc2USUAoLU3RvcEFyY2hpdmUSHy50aWRlbWFyay52MS5TdG9wQXJjaGl2ZVJlcXVlc3QaIC50aWRlbWFyay52MS5TdG9wQXJjaGl2ZVJlc3BvbnNlElMKDEZsdXNoQXJjaGl2ZRIgLnRpZGVtYXJrLnYxLkZsdXNoQXJjaGl2ZVJlcXVlc3QaIS50aWRlbWFyay52MS5GbHVzaEFyY2hpdmVSZXNwb25zZRJTCgxTY3J1YkFyY2hpdmUSIC50aWRlbWFyay52MS5TY3J1YkFyY2hpdmVSZXF1ZXN0GiEudGlkZW1hcmsudjEuU2NydWJBcmNoaXZlUmVzcG9uc2USVgoNUmVwYWlyQXJjaGl2ZRIhLnRpZGVtYXJrLnYxLlJlcGFpckFyY2hpdmVSZXF1ZXN0GiIudGlkZW1hcmsudjEuUmVwYWlyQXJjaGl2ZVJlc3BvbnNlYgZwcm90bzM");
 
 /**
  * @generated from message tidemark.v1.ScrubRequest
@@ -739,6 +739,13 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
    * @generated from field: bool serves_if_superseded = 53;
    */
   servesIfSuperseded: boolean;
+
+  /**
+   * The boundaries that have used at least nine tenths of their storage quota, the fullest first; at most 16. Only the leader reports them.
+   *
+   * @generated from field: repeated tidemark.v1.QuotaUse filling_quotas = 54;
+   */
+  fillingQuotas: QuotaUse[];
 };
 
 /**
@@ -747,6 +754,37 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
  */
 export const MemberInfoSchema: GenMessage<MemberInfo> = /*@__PURE__*/
   messageDesc(file_tidemark_v1_cluster, 13);
+
+/**
+ * @generated from message tidemark.v1.QuotaUse
+ */
+export type QuotaUse = Message<"tidemark.v1.QuotaUse"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * As `BoundaryStatistics.quota_bytes`.
+   *
+   * @generated from field: uint64 used_bytes = 2;
+   */
+  usedBytes: bigint;
+
+  /**
+   * `Quota.stored_bytes`.
+   *
+   * @generated from field: uint64 allowed_bytes = 3;
+   */
+  allowedBytes: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.QuotaUse.
+ * Use `create(QuotaUseSchema)` to create a new message.
+ */
+export const QuotaUseSchema: GenMessage<QuotaUse> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 14);
 
 /**
  * @generated from message tidemark.v1.Replication
@@ -814,7 +852,7 @@ export type Replication = Message<"tidemark.v1.Replication"> & {
  * Use `create(ReplicationSchema)` to create a new message.
  */
 export const ReplicationSchema: GenMessage<Replication> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 14);
+  messageDesc(file_tidemark_v1_cluster, 15);
 
 /**
  * @generated from message tidemark.v1.Operation
@@ -847,7 +885,7 @@ export type Operation = Message<"tidemark.v1.Operation"> & {
  * Use `create(OperationSchema)` to create a new message.
  */
 export const OperationSchema: GenMessage<Operation> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 15);
+  messageDesc(file_tidemark_v1_cluster, 16);
 
 /**
  * Checks of one boundary's conditions that used more than a tenth of the scan budget. As the boundary grows, such
@@ -881,7 +919,7 @@ export type CostlyCondition = Message<"tidemark.v1.CostlyCondition"> & {
  * Use `create(CostlyConditionSchema)` to create a new message.
  */
 export const CostlyConditionSchema: GenMessage<CostlyCondition> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 16);
+  messageDesc(file_tidemark_v1_cluster, 17);
 
 /**
  * @generated from message tidemark.v1.CompareReplicasRequest
@@ -900,7 +938,7 @@ export type CompareReplicasRequest = Message<"tidemark.v1.CompareReplicasRequest
  * Use `create(CompareReplicasRequestSchema)` to create a new message.
  */
 export const CompareReplicasRequestSchema: GenMessage<CompareReplicasRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 17);
+  messageDesc(file_tidemark_v1_cluster, 18);
 
 /**
  * @generated from message tidemark.v1.CompareReplicasResponse
@@ -924,7 +962,7 @@ export type CompareReplicasResponse = Message<"tidemark.v1.CompareReplicasRespon
  * Use `create(CompareReplicasResponseSchema)` to create a new message.
  */
 export const CompareReplicasResponseSchema: GenMessage<CompareReplicasResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 18);
+  messageDesc(file_tidemark_v1_cluster, 19);
 
 /**
  * @generated from message tidemark.v1.ReplicaDigest
@@ -963,7 +1001,7 @@ export type ReplicaDigest = Message<"tidemark.v1.ReplicaDigest"> & {
  * Use `create(ReplicaDigestSchema)` to create a new message.
  */
 export const ReplicaDigestSchema: GenMessage<ReplicaDigest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 19);
+  messageDesc(file_tidemark_v1_cluster, 20);
 
 /**
  * @generated from message tidemark.v1.GetActivityRequest
@@ -976,7 +1014,7 @@ export type GetActivityRequest = Message<"tidemark.v1.GetActivityRequest"> & {
  * Use `create(GetActivityRequestSchema)` to create a new message.
  */
 export const GetActivityRequestSchema: GenMessage<GetActivityRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 20);
+  messageDesc(file_tidemark_v1_cluster, 21);
 
 /**
  * @generated from message tidemark.v1.GetActivityResponse
@@ -995,6 +1033,20 @@ export type GetActivityResponse = Message<"tidemark.v1.GetActivityResponse"> & {
    * @generated from field: repeated uint64 missing_node_ids = 2;
    */
   missingNodeIds: bigint[];
+
+  /**
+   * Those with recent saves that the caller may list, ascending by name. Each member counts at most 10,000.
+   *
+   * @generated from field: repeated tidemark.v1.BoundaryActivity boundaries = 3;
+   */
+  boundaries: BoundaryActivity[];
+
+  /**
+   * Those that responded, unless their release does not report it.
+   *
+   * @generated from field: repeated tidemark.v1.MemberUsage members = 4;
+   */
+  members: MemberUsage[];
 };
 
 /**
@@ -1002,7 +1054,69 @@ export type GetActivityResponse = Message<"tidemark.v1.GetActivityResponse"> & {
  * Use `create(GetActivityResponseSchema)` to create a new message.
  */
 export const GetActivityResponseSchema: GenMessage<GetActivityResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 21);
+  messageDesc(file_tidemark_v1_cluster, 22);
+
+/**
+ * @generated from message tidemark.v1.BoundaryActivity
+ */
+export type BoundaryActivity = Message<"tidemark.v1.BoundaryActivity"> & {
+  /**
+   * @generated from field: string boundary = 1;
+   */
+  boundary: string;
+
+  /**
+   * An estimate of the events that were saved in the last minute.
+   *
+   * @generated from field: uint64 events_per_minute = 2;
+   */
+  eventsPerMinute: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.BoundaryActivity.
+ * Use `create(BoundaryActivitySchema)` to create a new message.
+ */
+export const BoundaryActivitySchema: GenMessage<BoundaryActivity> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 23);
+
+/**
+ * What the process of a member takes from its machine.
+ *
+ * @generated from message tidemark.v1.MemberUsage
+ */
+export type MemberUsage = Message<"tidemark.v1.MemberUsage"> & {
+  /**
+   * @generated from field: uint64 node_id = 1;
+   */
+  nodeId: bigint;
+
+  /**
+   * Its resident memory. 0: the system does not tell.
+   *
+   * @generated from field: uint64 memory_bytes = 2;
+   */
+  memoryBytes: bigint;
+
+  /**
+   * The processor time that it has used in the last `elapsed_ms`, which reach back to an earlier request or to its start.
+   *
+   * @generated from field: uint64 processor_ms = 3;
+   */
+  processorMs: bigint;
+
+  /**
+   * @generated from field: uint64 elapsed_ms = 4;
+   */
+  elapsedMs: bigint;
+};
+
+/**
+ * Describes the message tidemark.v1.MemberUsage.
+ * Use `create(MemberUsageSchema)` to create a new message.
+ */
+export const MemberUsageSchema: GenMessage<MemberUsage> = /*@__PURE__*/
+  messageDesc(file_tidemark_v1_cluster, 24);
 
 /**
  * @generated from message tidemark.v1.ActivityMinute
@@ -1042,7 +1156,7 @@ export type ActivityMinute = Message<"tidemark.v1.ActivityMinute"> & {
  * Use `create(ActivityMinuteSchema)` to create a new message.
  */
 export const ActivityMinuteSchema: GenMessage<ActivityMinute> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 22);
+  messageDesc(file_tidemark_v1_cluster, 25);
 
 /**
  * @generated from message tidemark.v1.DrainRequest
@@ -1066,7 +1180,7 @@ export type DrainRequest = Message<"tidemark.v1.DrainRequest"> & {
  * Use `create(DrainRequestSchema)` to create a new message.
  */
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 23);
+  messageDesc(file_tidemark_v1_cluster, 26);
 
 /**
  * @generated from message tidemark.v1.DrainResponse
@@ -1085,7 +1199,7 @@ export type DrainResponse = Message<"tidemark.v1.DrainResponse"> & {
  * Use `create(DrainResponseSchema)` to create a new message.
  */
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 24);
+  messageDesc(file_tidemark_v1_cluster, 27);
 
 /**
  * @generated from message tidemark.v1.ListConnectionsRequest
@@ -1118,7 +1232,7 @@ export type ListConnectionsRequest = Message<"tidemark.v1.ListConnectionsRequest
  * Use `create(ListConnectionsRequestSchema)` to create a new message.
  */
 export const ListConnectionsRequestSchema: GenMessage<ListConnectionsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 25);
+  messageDesc(file_tidemark_v1_cluster, 28);
 
 /**
  * @generated from message tidemark.v1.ListConnectionsResponse
@@ -1144,7 +1258,7 @@ export type ListConnectionsResponse = Message<"tidemark.v1.ListConnectionsRespon
  * Use `create(ListConnectionsResponseSchema)` to create a new message.
  */
 export const ListConnectionsResponseSchema: GenMessage<ListConnectionsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 26);
+  messageDesc(file_tidemark_v1_cluster, 29);
 
 /**
  * @generated from message tidemark.v1.ClientConnection
@@ -1208,7 +1322,7 @@ export type ClientConnection = Message<"tidemark.v1.ClientConnection"> & {
  * Use `create(ClientConnectionSchema)` to create a new message.
  */
 export const ClientConnectionSchema: GenMessage<ClientConnection> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 27);
+  messageDesc(file_tidemark_v1_cluster, 30);
 
 /**
  * A subscription or a consumer.
@@ -1263,7 +1377,7 @@ export type ConnectedReader = Message<"tidemark.v1.ConnectedReader"> & {
  * Use `create(ConnectedReaderSchema)` to create a new message.
  */
 export const ConnectedReaderSchema: GenMessage<ConnectedReader> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 28);
+  messageDesc(file_tidemark_v1_cluster, 31);
 
 /**
  * @generated from message tidemark.v1.GetDiagnosticsRequest
@@ -1282,7 +1396,7 @@ export type GetDiagnosticsRequest = Message<"tidemark.v1.GetDiagnosticsRequest">
  * Use `create(GetDiagnosticsRequestSchema)` to create a new message.
  */
 export const GetDiagnosticsRequestSchema: GenMessage<GetDiagnosticsRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 29);
+  messageDesc(file_tidemark_v1_cluster, 32);
 
 /**
  * All fields are for people, and their formats may change.
@@ -1324,7 +1438,7 @@ export type GetDiagnosticsResponse = Message<"tidemark.v1.GetDiagnosticsResponse
  * Use `create(GetDiagnosticsResponseSchema)` to create a new message.
  */
 export const GetDiagnosticsResponseSchema: GenMessage<GetDiagnosticsResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 30);
+  messageDesc(file_tidemark_v1_cluster, 33);
 
 /**
  * All times of the archive are milliseconds since 1970.
@@ -1408,7 +1522,7 @@ export type ArchiveStatus = Message<"tidemark.v1.ArchiveStatus"> & {
  * Use `create(ArchiveStatusSchema)` to create a new message.
  */
 export const ArchiveStatusSchema: GenMessage<ArchiveStatus> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 31);
+  messageDesc(file_tidemark_v1_cluster, 34);
 
 /**
  * Every point between these times can be restored.
@@ -1437,7 +1551,7 @@ export type ArchiveWindow = Message<"tidemark.v1.ArchiveWindow"> & {
  * Use `create(ArchiveWindowSchema)` to create a new message.
  */
 export const ArchiveWindowSchema: GenMessage<ArchiveWindow> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 32);
+  messageDesc(file_tidemark_v1_cluster, 35);
 
 /**
  * @generated from message tidemark.v1.StartArchiveRequest
@@ -1484,7 +1598,7 @@ export type StartArchiveRequest = Message<"tidemark.v1.StartArchiveRequest"> & {
  * Use `create(StartArchiveRequestSchema)` to create a new message.
  */
 export const StartArchiveRequestSchema: GenMessage<StartArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 33);
+  messageDesc(file_tidemark_v1_cluster, 36);
 
 /**
  * @generated from message tidemark.v1.StartArchiveResponse
@@ -1546,7 +1660,7 @@ export type StartArchiveResponse = Message<"tidemark.v1.StartArchiveResponse"> &
  * Use `create(StartArchiveResponseSchema)` to create a new message.
  */
 export const StartArchiveResponseSchema: GenMessage<StartArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 34);
+  messageDesc(file_tidemark_v1_cluster, 37);
 
 /**
  * @generated from message tidemark.v1.StopArchiveRequest
@@ -1559,7 +1673,7 @@ export type StopArchiveRequest = Message<"tidemark.v1.StopArchiveRequest"> & {
  * Use `create(StopArchiveRequestSchema)` to create a new message.
  */
 export const StopArchiveRequestSchema: GenMessage<StopArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 35);
+  messageDesc(file_tidemark_v1_cluster, 38);
 
 /**
  * @generated from message tidemark.v1.StopArchiveResponse
@@ -1572,7 +1686,7 @@ export type StopArchiveResponse = Message<"tidemark.v1.StopArchiveResponse"> & {
  * Use `create(StopArchiveResponseSchema)` to create a new message.
  */
 export const StopArchiveResponseSchema: GenMessage<StopArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 36);
+  messageDesc(file_tidemark_v1_cluster, 39);
 
 /**
  * @generated from message tidemark.v1.FlushArchiveRequest
@@ -1585,7 +1699,7 @@ export type FlushArchiveRequest = Message<"tidemark.v1.FlushArchiveRequest"> & {
  * Use `create(FlushArchiveRequestSchema)` to create a new message.
  */
 export const FlushArchiveRequestSchema: GenMessage<FlushArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 37);
+  messageDesc(file_tidemark_v1_cluster, 40);
 
 /**
  * @generated from message tidemark.v1.FlushArchiveResponse
@@ -1604,7 +1718,7 @@ export type FlushArchiveResponse = Message<"tidemark.v1.FlushArchiveResponse"> &
  * Use `create(FlushArchiveResponseSchema)` to create a new message.
  */
 export const FlushArchiveResponseSchema: GenMessage<FlushArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 38);
+  messageDesc(file_tidemark_v1_cluster, 41);
 
 /**
  * @generated from message tidemark.v1.ScrubArchiveRequest
@@ -1623,7 +1737,7 @@ export type ScrubArchiveRequest = Message<"tidemark.v1.ScrubArchiveRequest"> & {
  * Use `create(ScrubArchiveRequestSchema)` to create a new message.
  */
 export const ScrubArchiveRequestSchema: GenMessage<ScrubArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 39);
+  messageDesc(file_tidemark_v1_cluster, 42);
 
 /**
  * @generated from message tidemark.v1.ScrubArchiveResponse
@@ -1649,7 +1763,7 @@ export type ScrubArchiveResponse = Message<"tidemark.v1.ScrubArchiveResponse"> &
  * Use `create(ScrubArchiveResponseSchema)` to create a new message.
  */
 export const ScrubArchiveResponseSchema: GenMessage<ScrubArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 40);
+  messageDesc(file_tidemark_v1_cluster, 43);
 
 /**
  * @generated from message tidemark.v1.RepairArchiveRequest
@@ -1668,7 +1782,7 @@ export type RepairArchiveRequest = Message<"tidemark.v1.RepairArchiveRequest"> &
  * Use `create(RepairArchiveRequestSchema)` to create a new message.
  */
 export const RepairArchiveRequestSchema: GenMessage<RepairArchiveRequest> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 41);
+  messageDesc(file_tidemark_v1_cluster, 44);
 
 /**
  * @generated from message tidemark.v1.RepairArchiveResponse
@@ -1692,7 +1806,7 @@ export type RepairArchiveResponse = Message<"tidemark.v1.RepairArchiveResponse">
  * Use `create(RepairArchiveResponseSchema)` to create a new message.
  */
 export const RepairArchiveResponseSchema: GenMessage<RepairArchiveResponse> = /*@__PURE__*/
-  messageDesc(file_tidemark_v1_cluster, 42);
+  messageDesc(file_tidemark_v1_cluster, 45);
 
 /**
  * @generated from enum tidemark.v1.NodeState

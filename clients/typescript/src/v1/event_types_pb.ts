@@ -540,7 +540,7 @@ export type SchemaModeProgress = Message<"tidemark.v1.SchemaModeProgress"> & {
   untilPosition?: Position | undefined;
 
   /**
-   * Set during the second check: the mode to which its failure returns.
+   * STRICT if the boundary was strict before the request. Earlier releases also name other modes, which are ignored.
    *
    * @generated from field: optional tidemark.v1.SchemaMode previous_mode = 2;
    */

@@ -17,7 +17,7 @@ use super::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_quota_holds_on_every_node_spares_neighbours_and_repeats_and_goes_with_its_boundary() {
+async fn a_quota_holds_on_every_node_spares_neighbours_and_repeats_and_stays_with_its_name() {
     let cluster = Cluster::start(3, |_| {}).await;
     let client = cluster.client(0).await;
     create(&client, boundary("orders")).await;
@@ -50,7 +50,18 @@ async fn a_quota_holds_on_every_node_spares_neighbours_and_repeats_and_goes_with
     assert!(api_error(client.save(order()).await).to_string().contains("quota.stored_bytes is 1000"));
     client.delete_boundary("orders").await.unwrap();
     wait_until("it is gone", async || client.get_boundary("orders").await.is_err()).await;
-    assert_eq!(create(&client, boundary("orders")).await.quota, None);
+    create(&client, boundary("orders")).await;
+    assert_eq!(
+        leader.get_boundary("orders").await.unwrap().boundary.unwrap().quota.unwrap().stored_bytes,
+        1_000
+    );
+    client.save(order()).await.unwrap();
+
+    client.delete_boundary("orders").await.unwrap();
+    wait_until("it is gone", async || client.get_boundary("orders").await.is_err()).await;
+    client.set_quota("orders", Quota::default()).await.unwrap();
+    assert!(matches!(api_error(client.set_quota("orders", quota).await), ApiError::BoundaryUnknown { .. }));
+    create(&client, boundary("orders")).await;
     assert_eq!(leader.get_boundary("orders").await.unwrap().boundary.unwrap().quota, None);
 }
 

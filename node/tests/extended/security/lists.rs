@@ -123,3 +123,33 @@ async fn a_consumer_creates_its_group_only_with_the_right_to_manage() {
         assert_eq!(secured.admin.get_group("orders", name).await.is_ok(), creates);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_consumer_that_may_not_manage_is_told_that_its_group_differs() {
+    let secured = Secured::start(3, |_| {}).await;
+    let definition = Some(v1::GroupDefinition { name: "mailer".into(), ..Default::default() });
+    let request = v1::CreateGroupRequest { boundary: "orders".into(), definition, ..Default::default() };
+    secured.admin.create_group(request).await.unwrap();
+    let token = secured.user("worker", &["CONSUME:orders:mailer"]).await.secret;
+    for node in 0..3 {
+        let create = Some(v1::GroupDefinition { ordered_by: "order".into(), ..Default::default() });
+        let open = v1::ConsumeOpen {
+            boundary: "orders".into(),
+            group: "mailer".into(),
+            create,
+            ..Default::default()
+        };
+        let first = v1::ConsumeRequest { item: Some(v1::consume_request::Item::Open(open)) };
+        let requests = futures::StreamExt::chain(tokio_stream::once(first), tokio_stream::pending());
+        let mut service = v1::groups_client::GroupsClient::new(secured.channel(node));
+        let started = service
+            .consume(with_token(&token, requests))
+            .await
+            .unwrap()
+            .into_inner()
+            .message()
+            .await
+            .unwrap();
+        assert!(format!("{started:?}").contains("expects them ordered by order"), "{started:?}");
+    }
+}

@@ -9,6 +9,9 @@ mod jwts;
 mod limits;
 mod lists;
 mod permissions;
+#[cfg(feature = "console")]
+mod planted;
+mod quotas;
 mod recipes;
 mod revocation;
 mod secrets;

@@ -2557,6 +2557,10 @@ pub struct BoundaryStatistics {
     /// Number of scheduled events. It may include events that happened a moment ago.
     #[prost(uint64, tag = "6")]
     pub scheduled: u64,
+    /// What counts against `Quota.stored_bytes`: the events, and the conditions, idempotency keys and tracked sources of their saves.
+    /// 0 from a node of an earlier release, where that is `bytes`.
+    #[prost(uint64, tag = "7")]
+    pub quota_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteBoundaryRequest {
@@ -2629,6 +2633,7 @@ pub struct SetQuotaRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetQuotaResponse {
+    /// Absent if the name has kept its quota after its boundary was deleted.
     #[prost(message, optional, tag = "1")]
     pub boundary: ::core::option::Option<Boundary>,
 }
@@ -3060,7 +3065,8 @@ pub mod boundaries_client {
                 .insert(GrpcMethod::new("tidemark.v1.Boundaries", "RetryBoundary"));
             self.inner.unary(req, path, codec).await
         }
-        /// Limits what a boundary takes. A save beyond the quota gets LIMIT_EXCEEDED and may be repeated after a pause.
+        /// Limits what a boundary takes, and any later one of its name. A save beyond the quota gets LIMIT_EXCEEDED and may be
+        /// repeated after a pause.
         pub async fn set_quota(
             &mut self,
             request: impl tonic::IntoRequest<super::SetQuotaRequest>,
@@ -3190,7 +3196,8 @@ pub mod boundaries_server {
             tonic::Response<super::RetryBoundaryResponse>,
             tonic::Status,
         >;
-        /// Limits what a boundary takes. A save beyond the quota gets LIMIT_EXCEEDED and may be repeated after a pause.
+        /// Limits what a boundary takes, and any later one of its name. A save beyond the quota gets LIMIT_EXCEEDED and may be
+        /// repeated after a pause.
         async fn set_quota(
             &self,
             request: tonic::Request<super::SetQuotaRequest>,
@@ -4573,12 +4580,15 @@ pub struct Group {
     /// together identify a group. 0: the node runs an earlier release, which also lacks the verdict `release`.
     #[prost(uint64, tag = "13")]
     pub incarnation: u64,
-    /// False if counting the backlog would have taken more than one page of a read may.
+    /// False if counting the backlog would have taken more than one page of a read may, or the caller may not read its events.
     #[prost(bool, tag = "14")]
     pub backlog_is_exact: bool,
     /// Set in a list of all boundaries.
     #[prost(string, tag = "15")]
     pub boundary: ::prost::alloc::string::String,
+    /// An estimate of the deliveries in the last minute, as far as the current leader has made them.
+    #[prost(uint64, tag = "16")]
+    pub deliveries_per_minute: u64,
 }
 /// A connected consumer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4721,6 +4731,10 @@ pub struct ConsumeOpen {
     /// group, the new stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
     #[prost(bytes = "bytes", tag = "8")]
     pub worker_id: ::prost::bytes::Bytes,
+    /// Compare the group with `create`, but do not create it. That always holds for a caller without the permission MANAGE.
+    /// A leader below feature level 31 ignores it.
+    #[prost(bool, tag = "9")]
+    pub must_exist: bool,
 }
 /// Reports the result of one or more deliveries.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7082,6 +7096,20 @@ pub struct MemberInfo {
     /// It has `archive.superseded = "serve"`, so a promotion or a take-over does not stop it.
     #[prost(bool, tag = "53")]
     pub serves_if_superseded: bool,
+    /// The boundaries that have used at least nine tenths of their storage quota, the fullest first; at most 16. Only the leader reports them.
+    #[prost(message, repeated, tag = "54")]
+    pub filling_quotas: ::prost::alloc::vec::Vec<QuotaUse>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QuotaUse {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// As `BoundaryStatistics.quota_bytes`.
+    #[prost(uint64, tag = "2")]
+    pub used_bytes: u64,
+    /// `Quota.stored_bytes`.
+    #[prost(uint64, tag = "3")]
+    pub allowed_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Replication {
@@ -7173,6 +7201,34 @@ pub struct GetActivityResponse {
     /// Members that did not respond, or whose release does not count.
     #[prost(uint64, repeated, tag = "2")]
     pub missing_node_ids: ::prost::alloc::vec::Vec<u64>,
+    /// Those with recent saves that the caller may list, ascending by name. Each member counts at most 10,000.
+    #[prost(message, repeated, tag = "3")]
+    pub boundaries: ::prost::alloc::vec::Vec<BoundaryActivity>,
+    /// Those that responded, unless their release does not report it.
+    #[prost(message, repeated, tag = "4")]
+    pub members: ::prost::alloc::vec::Vec<MemberUsage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BoundaryActivity {
+    #[prost(string, tag = "1")]
+    pub boundary: ::prost::alloc::string::String,
+    /// An estimate of the events that were saved in the last minute.
+    #[prost(uint64, tag = "2")]
+    pub events_per_minute: u64,
+}
+/// What the process of a member takes from its machine.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberUsage {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Its resident memory. 0: the system does not tell.
+    #[prost(uint64, tag = "2")]
+    pub memory_bytes: u64,
+    /// The processor time that it has used in the last `elapsed_ms`, which reach back to an earlier request or to its start.
+    #[prost(uint64, tag = "3")]
+    pub processor_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub elapsed_ms: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ActivityMinute {
@@ -13205,7 +13261,7 @@ pub struct SchemaModeProgress {
     /// The head at which the current check ends.
     #[prost(message, optional, tag = "1")]
     pub until_position: ::core::option::Option<Position>,
-    /// Set during the second check: the mode to which its failure returns.
+    /// STRICT if the boundary was strict before the request. Earlier releases also name other modes, which are ignored.
     #[prost(enumeration = "SchemaMode", optional, tag = "2")]
     pub previous_mode: ::core::option::Option<i32>,
 }

@@ -811,6 +811,9 @@ pub struct AdministerResponse {
 pub struct Activity {
     #[prost(message, repeated, tag = "1")]
     pub minutes: ::prost::alloc::vec::Vec<ActivityMinute>,
+    /// An encoded `tidemark.v1.GetActivityResponse` with this member's share of `boundaries` and `members`.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub present: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ActivityMinute {
@@ -940,6 +943,9 @@ pub struct DescribeResponse {
     /// As in `tidemark.v1.MemberInfo`.
     #[prost(bool, tag = "47")]
     pub serves_if_superseded: bool,
+    /// Each an encoded `tidemark.v1.QuotaUse`.
+    #[prost(bytes = "bytes", repeated, tag = "48")]
+    pub filling_quotas: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberReplication {

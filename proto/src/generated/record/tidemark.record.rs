@@ -1415,6 +1415,9 @@ pub struct CountersRow {
     /// Their part of `bytes`, as far as their rows record it.
     #[prost(uint64, tag = "4")]
     pub scheduled_bytes: u64,
+    /// What appends and imports have stored beside events, from feature level 31 on.
+    #[prost(uint64, tag = "5")]
+    pub other_bytes: u64,
 }
 /// The replicated row of one idempotency key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -10,6 +10,7 @@ use tidemark_proto::{
     v1,
 };
 use tidemark_raft::{MemberStatus, peer::PeerError};
+use tidemark_state_machine::{BoundaryState, command::FEATURE_LEVEL_QUOTAS};
 use tidemark_state_machine::{
     access::{AUDIT_BOUNDARY, AccessEvent, Subject, Verifier, rows},
     command::FEATURE_LEVEL_ACCESS,
@@ -150,25 +151,35 @@ impl Api {
         self.reads.serving(deadline).await?;
         self.reads.refresh_catalog(deadline).await?;
         let known = self.catalog.get(&request.boundary);
-        let known = boundaries::existing(known.as_deref(), &request.boundary)?;
+        let known = match boundaries::existing(known.as_deref(), &request.boundary) {
+            Ok(known) if known.state != BoundaryState::Inactive => Some(known),
+            _ if self.has_kept_quota(&request.boundary, deadline).await? => None,
+            known => Some(known?),
+        };
         let limits = request.quota.unwrap_or_default();
         let quota = QuotaRow {
             boundary: request.boundary,
-            incarnation: known.incarnation.get(),
+            incarnation: known.map_or(0, |known| known.incarnation.get()),
             ..transcode(&limits)
         };
         self.write_access(AccessEvent::QuotaChanged(quota), Verifier::default(), deadline).await?;
         let quota = (limits != v1::Quota::default()).then_some(limits);
         Ok(v1::SetQuotaResponse {
-            boundary: Some(v1::Boundary { quota, ..boundaries::to_message(known.clone()) }),
+            boundary: known.map(|known| v1::Boundary { quota, ..boundaries::to_message(known.clone()) }),
         })
+    }
+
+    /// Whether a name still has the quota of a deleted boundary.
+    async fn has_kept_quota(&self, name: &str, deadline: Instant) -> Result<bool, ApiError> {
+        self.access.refresh().await?;
+        Ok(self.write_path().quotas().of(name).is_some()
+            && self.router.has_level(FEATURE_LEVEL_QUOTAS, deadline).await)
     }
 
     /// `boundary` with its quota, as far as this node knows it.
     pub(in crate::api) fn with_quota(&self, boundary: v1::Boundary) -> v1::Boundary {
         let name = boundary.definition.as_ref().map_or("", |definition| &definition.name);
-        let quota =
-            self.write_path().quotas().of(name).filter(|quota| quota.incarnation == boundary.incarnation);
+        let quota = self.write_path().quotas().of(name);
         v1::Boundary { quota: quota.as_ref().map(transcode), ..boundary }
     }
 }

@@ -1,22 +1,63 @@
 //! The saves of the last hour by minute, for graphs that need no Prometheus.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use parking_lot::Mutex;
+use prost::Message;
 use tidemark_proto::{
     ApiError,
     peer::{self, administer_request::Call},
     v1,
 };
+use tidemark_state_machine::access::grant::BOUNDARY_RIGHTS;
 use tokio::time::Instant;
 
 use super::DESCRIBE_TIMEOUT;
-use crate::api::Api;
+use crate::{access::restricted_caller, api::Api, telemetry::recent_count::RecentCount};
 
 const MINUTES: u64 = 60;
 const MINUTE_MS: u64 = 60_000;
 const BUCKETS_PER_DOUBLING: f64 = 4.0;
+const BOUNDARIES_MAX: usize = 10_000;
+
+/// Reads what only the whole node knows.
+pub(crate) type Usage = Box<dyn Fn() -> v1::MemberUsage + Send + Sync>;
+
+/// The events that this node has saved recently, by boundary.
+#[derive(Debug, Default)]
+pub(in crate::api) struct RecentEvents(Mutex<Boundaries>);
+
+#[derive(Debug, Default)]
+struct Boundaries {
+    counts: BTreeMap<String, RecentCount>,
+    /// When the idle ones were last removed.
+    tidied_in_minute: u64,
+}
+
+impl RecentEvents {
+    pub(in crate::api) fn count(&self, boundary: &str, events: u64, now_ms: u64) {
+        let Boundaries { counts, tidied_in_minute } = &mut *self.0.lock();
+        if let Some(known) = counts.get_mut(boundary) {
+            return known.add(events, now_ms);
+        }
+        if std::mem::replace(tidied_in_minute, now_ms / MINUTE_MS) != now_ms / MINUTE_MS {
+            counts.retain(|_, count| count.in_last_minute(now_ms) > 0);
+        }
+        if counts.len() < BOUNDARIES_MAX {
+            counts.entry(boundary.to_owned()).or_default().add(events, now_ms);
+        }
+    }
+
+    fn list(&self, now_ms: u64) -> Vec<v1::BoundaryActivity> {
+        let boundaries = self.0.lock();
+        let all = boundaries.counts.iter().map(|(boundary, count)| v1::BoundaryActivity {
+            boundary: boundary.clone(),
+            events_per_minute: count.in_last_minute(now_ms),
+        });
+        all.filter(|one| one.events_per_minute > 0).collect()
+    }
+}
 
 /// Each minute replaces the one an hour before it.
 #[derive(Debug)]
@@ -44,8 +85,27 @@ impl LastHour {
 }
 
 impl Api {
+    /// Only the first call counts.
+    pub(crate) fn set_usage(&self, usage: Usage) {
+        let _ = self.usage.set(usage);
+    }
+
     pub(super) fn activity_here(&self) -> peer::Activity {
-        peer::Activity { minutes: self.stats.last_hour.0.lock().clone() }
+        let node_id = self.raft.identity().node_id;
+        let present = v1::GetActivityResponse {
+            boundaries: self.stats.recent_events.list(self.environment.clock.wall_ms()),
+            members: self
+                .usage
+                .get()
+                .map(|usage| v1::MemberUsage { node_id, ..usage() })
+                .into_iter()
+                .collect(),
+            ..Default::default()
+        };
+        peer::Activity {
+            minutes: self.stats.last_hour.0.lock().clone(),
+            present: present.encode_to_vec().into(),
+        }
     }
 
     pub(in crate::api) async fn activity(
@@ -61,12 +121,33 @@ impl Api {
         .await;
         let missing = members.iter().zip(&answers).filter(|(_, answer)| answer.is_err());
         let missing_node_ids = missing.map(|(member, _)| member.node_id).collect();
+        let mut present = v1::GetActivityResponse::default();
+        for answer in answers.iter().flatten() {
+            // Merging appends to the lists. What a member has garbled is merely missing.
+            let _ = present.merge(answer.present.clone());
+        }
         let counts = Vec::from_iter(answers.into_iter().flatten().flat_map(|answer| answer.minutes));
         Ok(v1::GetActivityResponse {
             minutes: merge(&counts, self.environment.clock.wall_ms()),
             missing_node_ids,
+            boundaries: visible_sums(present.boundaries),
+            members: present.members,
         })
     }
+}
+
+/// Adds up the members' shares of each boundary that the caller may list.
+fn visible_sums(shares: Vec<v1::BoundaryActivity>) -> Vec<v1::BoundaryActivity> {
+    let mut sums = BTreeMap::<String, u64>::new();
+    for share in shares {
+        *sums.entry(share.boundary).or_default() += share.events_per_minute;
+    }
+    if let Some(caller) = restricted_caller() {
+        sums.retain(|boundary, _| BOUNDARY_RIGHTS.iter().any(|right| caller.may(*right, boundary, None)));
+    }
+    sums.into_iter()
+        .map(|(boundary, events_per_minute)| v1::BoundaryActivity { boundary, events_per_minute })
+        .collect()
 }
 
 fn merge(counts: &[peer::ActivityMinute], now_ms: u64) -> Vec<v1::ActivityMinute> {

@@ -34,6 +34,8 @@ const DISTANT_DESCRIBE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// A node has no leader if none with a quorum answers within this time.
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(500);
 
+const FILLING_QUOTAS_MAX: usize = 16;
+
 /// How long replicas may take to digest their state when the caller does not say.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -47,6 +49,7 @@ impl Api {
         let (write_path, now) = (self.write_path().clone(), Instant::now());
         let disk_problem = self.raft.disk_problem();
         let lacks_indexes = self.raft.drain().lacks_indexes();
+        let leads = status.role == Role::Leader;
         let on_disk = self.environment.blocking(move || {
             let percent = if lacks_indexes { indexed_percent(&*db).unwrap_or(0) } else { 0 };
             (
@@ -54,11 +57,12 @@ impl Api {
                 db.disk_bytes(),
                 write_path.costly_conditions().recent(&*db, now),
                 percent,
+                if leads { write_path.quotas().filling(&*db, FILLING_QUOTAS_MAX) } else { Vec::new() },
             )
         });
-        let (durable, database_bytes, costly_conditions, percent) =
+        let (durable, database_bytes, costly_conditions, percent, filling_quotas) =
             if matches!(disk_problem, Some(DiskProblem::Stalled(_))) {
-                (Ok(0), Ok(0), Vec::new(), 0)
+                (Ok(0), Ok(0), Vec::new(), 0, Vec::new())
             } else {
                 on_disk.await
             };
@@ -90,6 +94,7 @@ impl Api {
             feature_level: self.raft.contacts().own_feature_level(),
             disk: self.raft.space().own(),
             costly_conditions,
+            filling_quotas: filling_quotas.iter().map(|quota| quota.encode_to_vec().into()).collect(),
             boundaries_with_unknown_names: self
                 .validator
                 .with_unknown_names(|name| Some(self.catalog.get(name)?.revision())),
@@ -317,6 +322,11 @@ impl Api {
                 min_free_bytes: described.disk.map_or(0, |disk| disk.min_free_bytes),
                 boundaries_with_unknown_names: described.boundaries_with_unknown_names,
                 costly_conditions: described.costly_conditions.into_iter().map(costly_condition).collect(),
+                filling_quotas: described
+                    .filling_quotas
+                    .into_iter()
+                    .filter_map(|bytes| Message::decode(bytes).ok())
+                    .collect(),
                 disk_problem: described.disk_problem,
                 draining: described.draining,
                 indexed_percent: described.indexed_percent,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tidemark_proto::{ApiError, text::figures::counted, v1};
+use tidemark_proto::{ApiError, v1};
 use tidemark_schema::field_of;
 use tidemark_state_machine::{
     Boundary,
@@ -50,6 +50,10 @@ impl Api {
         let mode = known(request.mode)
             .ok_or_else(|| ApiError::invalid("mode", "must be OFF, REPORT, ENFORCE or STRICT"))?;
         let mut progress = request.progress.unwrap_or_default();
+        // Only the call that has changed the mode restores it. Otherwise a refused request could set any mode.
+        progress.previous_mode =
+            progress.previous_mode.filter(|previous| *previous == i32::from(SchemaMode::Strict));
+        let mut has_switched = false;
         loop {
             let (mut boundary, row) = self.changeable_schemas(&request.boundary, deadline).await?;
             // Also if it is strict already: appends went on between the first check and the change.
@@ -60,14 +64,13 @@ impl Api {
                 let until = &mut progress.until_position;
                 let checked =
                     self.check_stored(&boundary, &row, (&Subject::Mode, may_read), until, deadline).await;
-                // A client that hands no progress back would forget the previous mode.
-                let gives_up =
-                    checked.as_ref().map_or(true, |complete| !complete && request.progress.is_none());
-                if let Some(previous) =
-                    known(progress.previous_mode).filter(|previous| gives_up && *previous != row.mode())
-                {
+                let must_restore = |previous: &SchemaMode| {
+                    !matches!(checked, Ok(true)) && has_switched && *previous != row.mode()
+                };
+                if let Some(previous) = known(progress.previous_mode).filter(must_restore) {
                     self.change_schemas(&mut boundary, SchemaChange::Mode(previous), self.deadline(None))
                         .await?;
+                    progress.previous_mode = None;
                 }
                 if !checked? {
                     return Ok(v1::SetSchemaModeResponse { complete: false, progress: Some(progress) });
@@ -83,6 +86,7 @@ impl Api {
                 if !self.change_schemas(&mut boundary, SchemaChange::Mode(mode), deadline).await? {
                     continue;
                 } else if mode == SchemaMode::Strict {
+                    has_switched = true;
                     progress = v1::SchemaModeProgress { until_position: None, previous_mode: Some(row.mode) };
                     continue;
                 }
@@ -124,9 +128,7 @@ fn check(row: &SchemasRow, census: &Census, subject: &Subject, may_read: bool) -
     };
     let names = match unknown.len() {
         0 => return Ok(()),
-        count if !may_read => {
-            format!("{} of theirs, which a caller with READ is told", counted(count as u64, "name"))
-        }
+        _ if !may_read => "some names of theirs, which a caller with READ is told".to_owned(),
         _ => wording::listed(unknown.into_iter().map(|(event_type, name)| {
             name.map_or_else(|| format!("the type {event_type}"), |name| field_of(name, event_type))
         })),

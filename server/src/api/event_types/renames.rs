@@ -23,7 +23,8 @@ use tokio::time::{Instant, sleep};
 
 use super::checks::refusal;
 use crate::{
-    api::Api,
+    access::{Caller, restricted_caller},
+    api::{Api, concealed},
     reads::ReadLevel,
     schemas::{Passed, renames, wording},
 };
@@ -54,6 +55,7 @@ impl Effects {
         boundary: &Boundary,
         before: &Schemas,
         after: &Schemas,
+        caller: Option<&Caller>,
     ) -> Result<Self, Fault> {
         let (mut effects, name) = (Self::default(), &boundary.definition.name);
         for group in consumer_group::groups(view, boundary.hash(), "", GROUPS_MAX)?.groups {
@@ -62,7 +64,7 @@ impl Effects {
             effects.readers.extend(misses.map(|misses| {
                 format!(
                     "the group {} of {name} {misses}: add that name with `tidemark group change --query`",
-                    group.life.name
+                    concealed::group_name(caller, name, &group.life.name)
                 )
             }));
         }
@@ -88,7 +90,7 @@ impl Effects {
                 if wanted != before.counterparts(&index, &present) {
                     effects.readers.push(format!(
                         "the index {} of {name} misses a renamed name, and the limits allow none for that: drop or simplify an index",
-                        index.name
+                        concealed::index_name(caller, name, &index.name)
                     ));
                 }
                 continue;
@@ -121,11 +123,15 @@ impl Api {
         row: Option<SchemasRow>,
         deadline: Instant,
     ) -> Result<(Effects, bool), ApiError> {
+        let caller = restricted_caller();
         let found = self.reads.read(name, ReadLevel::Local, deadline, move |view, boundary| {
             let (before, after) =
                 (renames::of(&schemas::read(view, boundary.hash())?), row.as_ref().map(renames::of));
             let after = after.as_ref().unwrap_or(&before);
-            Ok((Effects::of(view, boundary, &before, after)?, after.has_renames_beyond(&before)))
+            Ok((
+                Effects::of(view, boundary, &before, after, caller.as_ref())?,
+                after.has_renames_beyond(&before),
+            ))
         });
         Ok(found.await?.0)
     }
@@ -171,11 +177,13 @@ impl Api {
                 wording::listed(unindexed.into_iter())
             ));
         }
+        let caller = restricted_caller();
         for (original, index) in indexes {
+            let original = concealed::index_name(caller.as_ref(), name, &original);
             let gets = if request.dry_run { "would get" } else { "gets" };
             warnings.push(format!(
                 "{name} {gets} the index {}, because {original} misses a renamed name",
-                index.name
+                concealed::index_name(caller.as_ref(), name, &index.name)
             ));
             if !request.dry_run {
                 self.submit_index(name, index, deadline).await?;

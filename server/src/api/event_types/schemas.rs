@@ -20,7 +20,7 @@ use crate::{
     api::{Api, validate},
     catalog::{catalog_request, change},
     reads::ReadLevel,
-    schemas::{compile, wording},
+    schemas::{compile_declared, wording},
 };
 
 fn too_large((limit, maximum, actual): Excess) -> ApiError {
@@ -75,7 +75,9 @@ impl Api {
             let (name, is_legacy) = (request.boundary.clone(), self.has_legacy_schemas(deadline).await);
             let checked = self.validator.in_turn(boundary.hash(), deadline, move |_| {
                 let (row, places) = with_declared(before, &declared, is_legacy)?;
-                let compiled = (row.schemas.len() > known).then(|| compile(&row, is_legacy)).transpose()?;
+                let compiled = (row.schemas.len() > known)
+                    .then(|| compile_declared(&row, known, is_legacy))
+                    .transpose()?;
                 let changed = BTreeSet::from_iter(row.schemas[known..].iter().map(|new| &new.event_type));
                 let mut warnings = Vec::new();
                 for (compiled, event_type) in

@@ -112,6 +112,11 @@ impl Api {
                 continue;
             }
             let definition = wanted.create.clone().ok_or_else(|| unknown(&name))?;
+            if open.must_exist {
+                return Err(unknown(&format!(
+                    "{name}, which a worker creates only with the permission MANAGE,"
+                )));
+            }
             let create = ValidGroup { boundary: wanted.boundary.clone(), definition, after: wanted.after };
             match self.ensure_group(&create, false, deadline).await {
                 // Another caller has just created the group with another definition, which stands.

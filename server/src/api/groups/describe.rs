@@ -93,8 +93,21 @@ impl Api {
         self.describe_groups(boundary, name, level, deadline).await?.pop().ok_or_else(|| unknown(name))
     }
 
-    /// The groups of a boundary, or the one called `name`. Only a linearizable read asks the leader.
+    /// The groups of a boundary, or the one called `name`, as the caller may see them.
     pub(super) async fn describe_groups(
+        &self,
+        boundary: &str,
+        name: &str,
+        level: ReadLevel,
+        deadline: Instant,
+    ) -> Result<Vec<v1::Group>, ApiError> {
+        let mut groups = self.groups_with_backlogs(boundary, name, level, deadline).await?;
+        self.conceal_backlogs(boundary, &mut groups).await?;
+        Ok(groups)
+    }
+
+    /// Only a linearizable read asks the leader.
+    async fn groups_with_backlogs(
         &self,
         boundary: &str,
         name: &str,
@@ -223,6 +236,7 @@ impl Api {
                 oldest_unsettled_ms: state.oldest_unsettled_ms,
                 delivered: live.delivered,
                 redelivered: live.redelivered,
+                deliveries_per_minute: live.deliveries_per_minute,
                 consumers: live.consumers,
                 incarnation: incarnation.get(),
                 ..definition(&group)

@@ -18,6 +18,7 @@ use super::{group_in, unknown};
 use crate::{
     api::{
         Api,
+        concealed::Counts,
         validate::{self, RewindTarget},
     },
     convert::{position_from_message, position_to_message},
@@ -64,18 +65,20 @@ impl Api {
         if let RewindTarget::After(position) = target {
             self.reads.check_survived(&request.boundary, position, deadline).await?;
         }
+        let counts = Counts::of_group(&request.boundary, &request.name);
         let plan = move |snapshot: &dyn Snapshot,
                          known: &Boundary,
                          backlog: Backlog,
                          update: &mut UpdateGroup| {
             let to = *update.rewind_to.insert(target.position(snapshot, known)?);
-            let forgotten = backlog.count_forgotten(snapshot, to)?;
+            let forgotten =
+                counts.shown(Counted { events: backlog.count_forgotten(snapshot, to)?, is_exact: true });
             let why = format!(
                 "the rewind would forget {}, parked or retrying, that the group's query no longer matches. Nothing was changed: \
                  replay or purge them, or widen the query",
-                at_least(forgotten, true)
+                at_least(forgotten.events, forgotten.is_exact)
             );
-            Ok(if forgotten == 0 { Ok(()) } else { Err(ApiError::invalid("after_position", why)) })
+            Ok(if forgotten.events == 0 { Ok(()) } else { Err(ApiError::invalid("after_position", why)) })
         };
         let (group, ()) = self.update_group(&request.boundary, &request.name, plan, deadline).await?;
         Ok(v1::RewindGroupResponse {
@@ -122,11 +125,13 @@ impl Api {
             self.refuse_lacking_names(boundary, query.clone(), deadline).await.err()
         };
         let (budgets, what) = (self.reads.read_budgets(), format!("the group {name} of {boundary}"));
+        let counts = Counts::of_group(boundary, name);
         let plan = move |snapshot: &dyn Snapshot,
                          known: &Boundary,
                          backlog: Backlog,
                          update: &mut UpdateGroup| {
-            let dropped = backlog.count_dropped(snapshot, known, query.as_ref(), &mut budgets())?;
+            let dropped =
+                counts.shown(backlog.count_dropped(snapshot, known, query.as_ref(), &mut budgets())?);
             if !is_confirmed && (dropped.events > 0 || !dropped.is_exact) {
                 let why = format!(
                     "the new query would drop {} from the backlog of {what}, which includes scheduled events. Nothing was \
@@ -140,7 +145,9 @@ impl Api {
                 return Ok(Err(refusal));
             }
             update.definition.query.clone_from(&query);
-            Ok(Ok((dropped, backlog.count_passed(snapshot, known, query.as_ref(), &mut budgets())?)))
+            let passed =
+                counts.shown(backlog.count_passed(snapshot, known, query.as_ref(), &mut budgets())?);
+            Ok(Ok((dropped, passed)))
         };
         let (group, (dropped, passed)) = self.update_group(boundary, name, plan, deadline).await?;
         Ok((group, dropped, passed))
@@ -176,6 +183,11 @@ impl Api {
                 Ok(Ok((to, backlog.count_skipped(snapshot, known, to, &mut budgets())?)))
             };
         let (mut group, (to, skipped)) = self.update_group(boundary, name, preview, deadline).await?;
+        let skipped = if group.definition.query.is_some() {
+            Counts::of_group(boundary, name).shown(skipped)
+        } else {
+            skipped
+        };
         let removes = self.announce(boundary, Release::Skipped(name.clone(), to), true, deadline).await?;
         let (epoch, mut is_done) = (group.life.epoch, !confirm);
         // One step passes only so many settled ranges.

@@ -92,6 +92,7 @@ impl Api {
         let submit = |incarnation| async move {
             check_meant(meant, incarnation, &request.boundary)?;
             self.reads.check_survived(&request.boundary, position, deadline).await?;
+            self.check_room_for_position(&request.boundary, reader, deadline).await?;
             let (action, health) = self.report_in(request, reader, deadline).await?;
             let commit = PositionCommit {
                 boundary: BoundaryHash::of(&request.boundary),

@@ -24,6 +24,9 @@ use crate::{
     write_path::{UnstampedCommand, WriteAnswer, WriteRequest},
 };
 
+/// Stored positions of a boundary that has a storage quota.
+const POSITIONS_MAX: usize = 10_000;
+
 impl Api {
     /// Deletes the position of a subscriber, of the relay or of a tracked source.
     ///
@@ -95,6 +98,32 @@ impl Api {
             .read(name, ReadLevel::Linearizable, deadline, |_, boundary| Ok(boundary.clone()))
             .await?
             .0)
+    }
+
+    /// A quota must not stop the readers of a full boundary, so their positions have a bound of their own.
+    pub(super) async fn check_room_for_position(
+        &self,
+        boundary: &str,
+        reader: &PositionReader,
+        deadline: Instant,
+    ) -> Result<(), ApiError> {
+        if self.write_path().quotas().of(boundary).is_none_or(|quota| quota.stored_bytes == 0) {
+            return Ok(());
+        }
+        let reader = reader.clone();
+        let is_full = self.reads.read(boundary, ReadLevel::Local, deadline, move |snapshot, known| {
+            let is_new = positions::stored(snapshot, known.hash(), &reader)?.is_none();
+            Ok(is_new && positions::count(snapshot, known.hash(), POSITIONS_MAX)? == POSITIONS_MAX)
+        });
+        if is_full.await?.0 {
+            let maximum = POSITIONS_MAX as u64;
+            return Err(ApiError::too_large(
+                "the number of subscribers of a boundary with a storage quota",
+                maximum,
+                maximum + 1,
+            ));
+        }
+        Ok(())
     }
 
     /// What a commit does beyond an advance. Nothing while a member could not apply that: the position matters more.

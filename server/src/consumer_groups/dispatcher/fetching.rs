@@ -255,6 +255,7 @@ impl Dispatcher {
             let attempt = self.tracker.deliver(position, id, now_ms);
             self.shared.stats.delivered(attempt);
             self.delivered += 1;
+            self.recent_deliveries.add(1, now_ms);
             self.redelivered += u64::from(attempt > 1);
             let delivery_tag = consumer.tags.tag(position);
             self.start_span(position, &event, attempt);

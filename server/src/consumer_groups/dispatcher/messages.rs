@@ -99,6 +99,7 @@ pub(crate) struct GroupActivity {
     pub(crate) delivered: u64,
     /// Those among them that were not the first of their event.
     pub(crate) redelivered: u64,
+    pub(crate) deliveries_per_minute: u64,
     /// Who is connected.
     pub(crate) consumers: Vec<v1::Consumer>,
 }

@@ -4,3 +4,4 @@ pub(super) mod descriptors;
 pub(super) mod disk;
 pub(super) mod memory;
 pub(super) mod threads;
+pub(super) mod usage;

@@ -254,13 +254,13 @@ fn counted(run: &Run, life: &BoundaryLife) -> Counters {
         events: pending.len() as u64,
         bytes: pending.iter().map(|(_, row_bytes)| *row_bytes as u64).sum(),
         scheduled: pending.len() as u64,
-        scheduled_bytes: 0,
+        ..Counters::default()
     };
     rows.fold(pending, |counters, (key, value)| Counters {
         events: counters.events + 1,
         bytes: counters.bytes + value.len() as u64,
         scheduled: counters.scheduled + u64::from(is_scheduled(&key, value)),
-        scheduled_bytes: 0,
+        ..Counters::default()
     })
 }
 
@@ -337,7 +337,7 @@ fn nothing_is_left_of_an_erased_boundary_and_neighbours_keep_everything() {
         events: sum.events + one.events,
         bytes: sum.bytes + one.bytes,
         scheduled: sum.scheduled + one.scheduled,
-        scheduled_bytes: 0,
+        ..Counters::default()
     });
     assert!(together.scheduled > 0);
     assert_eq!(total(&*full.run.replica.snapshot()).expect("readable"), together);

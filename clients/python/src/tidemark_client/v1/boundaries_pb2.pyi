@@ -147,20 +147,22 @@ class GetBoundaryResponse(_message.Message):
     def __init__(self, boundary: _Optional[_Union[Boundary, _Mapping]] = ..., statistics: _Optional[_Union[BoundaryStatistics, _Mapping]] = ...) -> None: ...
 
 class BoundaryStatistics(_message.Message):
-    __slots__ = ("events", "bytes", "first_position", "last_position", "groups", "scheduled")
+    __slots__ = ("events", "bytes", "first_position", "last_position", "groups", "scheduled", "quota_bytes")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     FIRST_POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_POSITION_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
     SCHEDULED_FIELD_NUMBER: _ClassVar[int]
+    QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
     events: int
     bytes: int
     first_position: _types_pb2.Position
     last_position: _types_pb2.Position
     groups: int
     scheduled: int
-    def __init__(self, events: _Optional[int] = ..., bytes: _Optional[int] = ..., first_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., groups: _Optional[int] = ..., scheduled: _Optional[int] = ...) -> None: ...
+    quota_bytes: int
+    def __init__(self, events: _Optional[int] = ..., bytes: _Optional[int] = ..., first_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., groups: _Optional[int] = ..., scheduled: _Optional[int] = ..., quota_bytes: _Optional[int] = ...) -> None: ...
 
 class DeleteBoundaryRequest(_message.Message):
     __slots__ = ("name",)

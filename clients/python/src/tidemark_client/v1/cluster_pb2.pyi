@@ -167,7 +167,7 @@ class GetNodeStateResponse(_message.Message):
     def __init__(self, node_id: _Optional[int] = ..., state: _Optional[_Union[NodeState, str]] = ..., quorum_contact_ms: _Optional[int] = ..., wall_clock_ms: _Optional[int] = ..., undecided_ms: _Optional[int] = ...) -> None: ...
 
 class MemberInfo(_message.Message):
-    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem", "scrubbed", "scrub_activity", "draining", "removal_waits_for_clock", "archive_configured", "archive_problem", "archive_held_bytes", "boundaries_with_unknown_names", "indexed_percent", "operations", "snapshot_needs_bytes", "commit_wait_ms", "abstained_ms_ago", "replication", "forwarding_stalled_ms_ago", "old_committed_index", "serves_if_superseded")
+    __slots__ = ("node_id", "peer_address", "client_address", "voter", "reachable", "problem", "role", "version", "engine", "term", "last_log_index", "committed_index", "applied_index", "durable_applied_index", "first_log_index", "log_bytes", "database_bytes", "last_event_id", "clock_ms", "uptime_ms", "lag_entries", "fsync_p50_us", "fsync_p99_us", "nats_problem", "becomes_voter", "store_id", "clock_offset_ms", "stamp_offset_ms", "feature_level", "free_bytes", "min_free_bytes", "costly_conditions", "disk_bytes", "certificate_expires_at_ms", "peer_certificate_expires_at_ms", "disk_problem", "scrubbed", "scrub_activity", "draining", "removal_waits_for_clock", "archive_configured", "archive_problem", "archive_held_bytes", "boundaries_with_unknown_names", "indexed_percent", "operations", "snapshot_needs_bytes", "commit_wait_ms", "abstained_ms_ago", "replication", "forwarding_stalled_ms_ago", "old_committed_index", "serves_if_superseded", "filling_quotas")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -221,6 +221,7 @@ class MemberInfo(_message.Message):
     FORWARDING_STALLED_MS_AGO_FIELD_NUMBER: _ClassVar[int]
     OLD_COMMITTED_INDEX_FIELD_NUMBER: _ClassVar[int]
     SERVES_IF_SUPERSEDED_FIELD_NUMBER: _ClassVar[int]
+    FILLING_QUOTAS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     peer_address: str
     client_address: str
@@ -274,7 +275,18 @@ class MemberInfo(_message.Message):
     forwarding_stalled_ms_ago: int
     old_committed_index: int
     serves_if_superseded: bool
-    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: bool = ..., removal_waits_for_clock: bool = ..., archive_configured: bool = ..., archive_problem: _Optional[str] = ..., archive_held_bytes: _Optional[int] = ..., boundaries_with_unknown_names: _Optional[_Iterable[str]] = ..., indexed_percent: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., snapshot_needs_bytes: _Optional[int] = ..., commit_wait_ms: _Optional[int] = ..., abstained_ms_ago: _Optional[int] = ..., replication: _Optional[_Union[Replication, _Mapping]] = ..., forwarding_stalled_ms_ago: _Optional[int] = ..., old_committed_index: _Optional[int] = ..., serves_if_superseded: bool = ...) -> None: ...
+    filling_quotas: _containers.RepeatedCompositeFieldContainer[QuotaUse]
+    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: bool = ..., removal_waits_for_clock: bool = ..., archive_configured: bool = ..., archive_problem: _Optional[str] = ..., archive_held_bytes: _Optional[int] = ..., boundaries_with_unknown_names: _Optional[_Iterable[str]] = ..., indexed_percent: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., snapshot_needs_bytes: _Optional[int] = ..., commit_wait_ms: _Optional[int] = ..., abstained_ms_ago: _Optional[int] = ..., replication: _Optional[_Union[Replication, _Mapping]] = ..., forwarding_stalled_ms_ago: _Optional[int] = ..., old_committed_index: _Optional[int] = ..., serves_if_superseded: bool = ..., filling_quotas: _Optional[_Iterable[_Union[QuotaUse, _Mapping]]] = ...) -> None: ...
+
+class QuotaUse(_message.Message):
+    __slots__ = ("boundary", "used_bytes", "allowed_bytes")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    USED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    ALLOWED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    used_bytes: int
+    allowed_bytes: int
+    def __init__(self, boundary: _Optional[str] = ..., used_bytes: _Optional[int] = ..., allowed_bytes: _Optional[int] = ...) -> None: ...
 
 class Replication(_message.Message):
     __slots__ = ("wait_ms", "apply_wait_ms", "silent_ms", "bytes_per_second", "is_disk_busy", "error", "is_refused", "has_lost_entries")
@@ -349,12 +361,36 @@ class GetActivityRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class GetActivityResponse(_message.Message):
-    __slots__ = ("minutes", "missing_node_ids")
+    __slots__ = ("minutes", "missing_node_ids", "boundaries", "members")
     MINUTES_FIELD_NUMBER: _ClassVar[int]
     MISSING_NODE_IDS_FIELD_NUMBER: _ClassVar[int]
+    BOUNDARIES_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
     minutes: _containers.RepeatedCompositeFieldContainer[ActivityMinute]
     missing_node_ids: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, minutes: _Optional[_Iterable[_Union[ActivityMinute, _Mapping]]] = ..., missing_node_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+    boundaries: _containers.RepeatedCompositeFieldContainer[BoundaryActivity]
+    members: _containers.RepeatedCompositeFieldContainer[MemberUsage]
+    def __init__(self, minutes: _Optional[_Iterable[_Union[ActivityMinute, _Mapping]]] = ..., missing_node_ids: _Optional[_Iterable[int]] = ..., boundaries: _Optional[_Iterable[_Union[BoundaryActivity, _Mapping]]] = ..., members: _Optional[_Iterable[_Union[MemberUsage, _Mapping]]] = ...) -> None: ...
+
+class BoundaryActivity(_message.Message):
+    __slots__ = ("boundary", "events_per_minute")
+    BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_PER_MINUTE_FIELD_NUMBER: _ClassVar[int]
+    boundary: str
+    events_per_minute: int
+    def __init__(self, boundary: _Optional[str] = ..., events_per_minute: _Optional[int] = ...) -> None: ...
+
+class MemberUsage(_message.Message):
+    __slots__ = ("node_id", "memory_bytes", "processor_ms", "elapsed_ms")
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    PROCESSOR_MS_FIELD_NUMBER: _ClassVar[int]
+    ELAPSED_MS_FIELD_NUMBER: _ClassVar[int]
+    node_id: int
+    memory_bytes: int
+    processor_ms: int
+    elapsed_ms: int
+    def __init__(self, node_id: _Optional[int] = ..., memory_bytes: _Optional[int] = ..., processor_ms: _Optional[int] = ..., elapsed_ms: _Optional[int] = ...) -> None: ...
 
 class ActivityMinute(_message.Message):
     __slots__ = ("start_ms", "saves", "conflicts", "latency_p99_us")

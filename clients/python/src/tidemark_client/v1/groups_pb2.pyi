@@ -225,7 +225,7 @@ class ListGroupsResponse(_message.Message):
     def __init__(self, groups: _Optional[_Iterable[_Union[Group, _Mapping]]] = ..., next_name: _Optional[str] = ..., next_boundary: _Optional[str] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ("definition", "epoch", "created_at", "floor", "backlog", "in_flight", "retrying", "parked", "oldest_unsettled_ms", "delivered", "redelivered", "consumers", "incarnation", "backlog_is_exact", "boundary")
+    __slots__ = ("definition", "epoch", "created_at", "floor", "backlog", "in_flight", "retrying", "parked", "oldest_unsettled_ms", "delivered", "redelivered", "consumers", "incarnation", "backlog_is_exact", "boundary", "deliveries_per_minute")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
@@ -241,6 +241,7 @@ class Group(_message.Message):
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     BACKLOG_IS_EXACT_FIELD_NUMBER: _ClassVar[int]
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
+    DELIVERIES_PER_MINUTE_FIELD_NUMBER: _ClassVar[int]
     definition: GroupDefinition
     epoch: int
     created_at: _timestamp_pb2.Timestamp
@@ -256,7 +257,8 @@ class Group(_message.Message):
     incarnation: int
     backlog_is_exact: bool
     boundary: str
-    def __init__(self, definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., epoch: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., floor: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., backlog: _Optional[int] = ..., in_flight: _Optional[int] = ..., retrying: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_unsettled_ms: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[Consumer, _Mapping]]] = ..., incarnation: _Optional[int] = ..., backlog_is_exact: bool = ..., boundary: _Optional[str] = ...) -> None: ...
+    deliveries_per_minute: int
+    def __init__(self, definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., epoch: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., floor: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., backlog: _Optional[int] = ..., in_flight: _Optional[int] = ..., retrying: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_unsettled_ms: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[Consumer, _Mapping]]] = ..., incarnation: _Optional[int] = ..., backlog_is_exact: bool = ..., boundary: _Optional[str] = ..., deliveries_per_minute: _Optional[int] = ...) -> None: ...
 
 class Consumer(_message.Message):
     __slots__ = ("name", "node_id", "in_flight", "difference")
@@ -359,7 +361,7 @@ class ConsumeRequest(_message.Message):
     def __init__(self, open: _Optional[_Union[ConsumeOpen, _Mapping]] = ..., credit: _Optional[int] = ..., settle: _Optional[_Union[SettleRequest, _Mapping]] = ...) -> None: ...
 
 class ConsumeOpen(_message.Message):
-    __slots__ = ("boundary", "group", "consumer_name", "credit", "create", "after_position", "change_query", "worker_id")
+    __slots__ = ("boundary", "group", "consumer_name", "credit", "create", "after_position", "change_query", "worker_id", "must_exist")
     BOUNDARY_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_NAME_FIELD_NUMBER: _ClassVar[int]
@@ -368,6 +370,7 @@ class ConsumeOpen(_message.Message):
     AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
     CHANGE_QUERY_FIELD_NUMBER: _ClassVar[int]
     WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    MUST_EXIST_FIELD_NUMBER: _ClassVar[int]
     boundary: str
     group: str
     consumer_name: str
@@ -376,7 +379,8 @@ class ConsumeOpen(_message.Message):
     after_position: _types_pb2.Position
     change_query: bool
     worker_id: bytes
-    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., consumer_name: _Optional[str] = ..., credit: _Optional[int] = ..., create: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., change_query: bool = ..., worker_id: _Optional[bytes] = ...) -> None: ...
+    must_exist: bool
+    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., consumer_name: _Optional[str] = ..., credit: _Optional[int] = ..., create: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., change_query: bool = ..., worker_id: _Optional[bytes] = ..., must_exist: bool = ...) -> None: ...
 
 class SettleRequest(_message.Message):
     __slots__ = ("request_id", "deliveries", "ack", "nack", "extend", "park", "release")
