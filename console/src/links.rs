@@ -6,6 +6,8 @@ use tidemark_proto::{query_text::name_text, v1::Position};
 pub(crate) const HOME: &str = "/console/";
 pub(crate) const GROUPS: &str = "/console/groups";
 pub(crate) const CLUSTER: &str = "/console/cluster";
+pub(crate) const CONNECTIONS: &str = "/console/cluster/connections";
+pub(crate) const SUBSCRIBERS: &str = "/console/subscribers";
 pub(crate) const LEASES: &str = "/console/leases";
 pub(crate) const ACCESS: &str = "/console/access";
 pub(crate) const LOGIN: &str = "/console/login";

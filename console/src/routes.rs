@@ -24,8 +24,8 @@ use crate::{
     caller::{self, Login},
     failure, guard, links,
     pages::{
-        access, boundaries, chain, cluster, event, events, group, groups, leases, login, matches, parked,
-        role, schedule, settings, types, user, write,
+        access, boundaries, chain, cluster, connections, event, events, group, groups, leases, login,
+        matches, parked, role, schedule, settings, subscribers, types, user, write,
     },
     params::Params,
     parts::layout::Answer,
@@ -82,9 +82,14 @@ const ROUTES: &[(Method, &str, Handler)] = routes! {
     GET  "/console/b/{boundary}/groups/{group}"           group::show;
     GET  "/console/b/{boundary}/groups/{group}/replay"    parked::confirm_replay;
     POST "/console/b/{boundary}/groups/{group}/replay"    parked::replay;
-    GET  "/console/b/{boundary}/groups/{group}/skip"      parked::confirm_skip;
-    POST "/console/b/{boundary}/groups/{group}/skip"      parked::skip;
+    GET  "/console/b/{boundary}/groups/{group}/purge"     parked::confirm_purge;
+    POST "/console/b/{boundary}/groups/{group}/purge"     parked::purge;
+    // The former name of those two, to which no page links.
+    GET  "/console/b/{boundary}/groups/{group}/skip"      parked::confirm_purge;
+    POST "/console/b/{boundary}/groups/{group}/skip"      parked::purge;
+    GET  "/console/subscribers"                           subscribers::list;
     GET  "/console/cluster"                               cluster::show;
+    GET  "/console/cluster/connections"                   connections::list;
     POST "/console/cluster/transfer"                      cluster::transfer;
     POST "/console/cluster/promote"                       cluster::promote;
     GET  "/console/leases"                                leases::list;

@@ -15,7 +15,7 @@ use tidemark_proto::{
 };
 use tonic::Request;
 
-use crate::{Api, Credentials, Visitor, caller::Login, params::Params, proxy};
+use crate::{Api, Credentials, Visitor, caller::Login, links, params::Params, proxy};
 
 /// How long one part of a page may take.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -115,6 +115,15 @@ impl Visit {
     /// Whether to offer an action that needs `right`. The node decides again when it is taken.
     pub(crate) fn may(&self, right: Right, boundary: &str) -> bool {
         !self.is_enforced() || self.is_granted(right, boundary)
+    }
+
+    /// The events of a boundary, or its settings for a visitor who may not read them.
+    pub(crate) fn link_to(&self, boundary: &str) -> String {
+        if self.may(Right::Read, boundary) {
+            links::boundary(boundary)
+        } else {
+            links::tab(boundary, "settings")
+        }
     }
 
     pub(crate) fn may_create_boundaries(&self) -> bool {

@@ -16,6 +16,7 @@ use crate::{
     parts::{
         form, history,
         layout::{Answer, Page},
+        quote,
         shell_command::Same,
         table::{Table, cells, pager},
         time,
@@ -135,12 +136,12 @@ fn user_row(user: &v1::User) -> [Markup; 4] {
         { a data-row href=(links::user(&user.name)) { (user.name) } @if user.disabled { " " span.badge { "disabled" } } },
         { (user.roles.join(", ")) },
         { (grants(&user.grants)) },
-        { (user.description) },
+        { (quote::of(&user.description)) },
     ]
 }
 
 fn role_row(role: &v1::AccessRole) -> [Markup; 3] {
-    cells![{ a data-row href=(links::role(&role.name)) { (role.name) } }, { (grants(&role.grants)) }, { (role.description) }]
+    cells![{ a data-row href=(links::role(&role.name)) { (role.name) } }, { (grants(&role.grants)) }, { (quote::of(&role.description)) }]
 }
 
 fn refusal_row(refusal: &v1::Refusal) -> [Markup; 5] {

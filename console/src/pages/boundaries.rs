@@ -1,13 +1,15 @@
 //! The first page: what is wrong right now, and the boundaries.
 
+use std::cmp::Reverse;
+
 use futures::future::join_all;
 use maud::{Markup, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
     text::{
-        figures::{bytes, grouped},
-        health,
+        figures::{bytes, duration_ms, grouped},
+        health, quota,
     },
     v1::{self, BoundaryState},
 };
@@ -19,7 +21,7 @@ use crate::{
         activity, form,
         layout::{Answer, Page},
         notice::Change,
-        problems,
+        problems, quote,
         shell_command::Same,
         table::{Table, cells, pager},
         time,
@@ -30,12 +32,17 @@ use crate::{
 /// Boundaries, groups and leases that are looked at for problems.
 const WATCHED_MAX: u32 = 10_000;
 
-const BOUNDARIES: Table<6> = Table([
+/// Groups with a backlog about which the leader is asked.
+const ASKED_MAX: usize = 16;
+
+const BOUNDARIES: Table<8> = Table([
     ("Name", "type"),
     ("State", ""),
     ("Description", "text"),
     ("Events", "figure"),
     ("Size", "figure"),
+    ("Events/min", "figure"),
+    ("Groups lag by", "figure"),
     ("Created", "when"),
 ]);
 
@@ -49,22 +56,27 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     };
     let page = async {
         let page = visit.call(request).await?;
-        Ok((join_all(page.boundaries.iter().map(|boundary| row(visit, boundary))).await, page.next_name))
+        Ok((join_all(page.boundaries.iter().map(|boundary| statistics(visit, boundary))).await, page))
     };
-    let (page, health, activity) = tokio::join!(page, health(visit), activity::graphs(visit));
+    let (page, (health, groups), activity) = tokio::join!(page, health(visit), activity::of_cluster(visit));
+    let traffic =
+        Traffic { groups: &groups, activity: activity.as_ref().and_then(|answer| answer.as_ref().ok()) };
     let link = |from: &str| links::with(links::HOME, &[("name", name), ("from", from)]);
-    let rows = failure::part(visit, page, |(rows, next)| {
+    let rows = failure::part(visit, page, |(sizes, page)| {
+        let rows =
+            page.boundaries.iter().zip(sizes).map(|(boundary, size)| row(visit, boundary, size, &traffic));
+        let next = &page.next_name;
         html! {
             (BOUNDARIES.of(rows, "No boundary that you may see matches."))
             (pager([
                 ("First", (!from.is_empty()).then(|| link(""))),
-                ("Next", (!next.is_empty()).then(|| link(&next))),
+                ("Next", (!next.is_empty()).then(|| link(next))),
             ]))
         }
     });
     let body = html! {
         section #health data-refresh { (health) }
-        section #activity data-refresh { (activity) }
+        section #activity data-refresh { (activity::graphs(visit, activity)) }
         section {
             h2 { "Boundaries" }
             (form::search(visit))
@@ -90,7 +102,8 @@ pub(crate) async fn create(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Change::Created.shown_at(&links::boundary(name)))
 }
 
-async fn health(visit: &Visit) -> Markup {
+/// Also gives the groups that it has looked at.
+async fn health(visit: &Visit) -> (Markup, Vec<v1::Group>) {
     // Parked events are in the replicated state, so the leader need not be asked.
     let groups =
         v1::ListGroupsRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
@@ -108,8 +121,12 @@ async fn health(visit: &Visit) -> Markup {
         visit.call(leases),
         visit.call(all),
     );
+    let (behind, is_each_asked) =
+        with_consumers(visit, groups.as_ref().map_or(&[], |page| &page.groups)).await;
     let mut found = Vec::new();
     found.extend(cluster.iter().flat_map(|cluster| problems::of_cluster(cluster, visit.node.wall_clock_ms)));
+    found.extend(cluster.iter().filter_map(problems::of_scrub));
+    found.extend(problems::of_backlogs(&behind));
     found.extend(node.iter().filter_map(problems::of_schedule));
     found.extend(groups.iter().flat_map(|page| problems::of_groups(&page.groups)));
     found.extend(subscribers.iter().flatten().flat_map(|page| problems::of_subscribers(&page.subscriptions)));
@@ -127,24 +144,46 @@ async fn health(visit: &Visit) -> Markup {
         unchecked("Scheduled events", &node, |_| true, ""),
         unchecked("Some boundaries", &all, |page| page.next_name.is_empty(), "there are too many"),
         unchecked("Some groups", &groups, |page| page.next_name.is_empty(), "there are too many"),
+        (!is_each_asked)
+            .then(|| "The consumers of some groups with a backlog were not checked: see Groups.".to_owned()),
         subscribers.and_then(|page| {
             unchecked("Some subscribers", &page, |page| page.next_token.is_empty(), "there are too many")
         }),
         unchecked("Some relays", &leases, |page| page.next_token.is_empty(), "there are too many"),
     ];
     let is_well = found.is_empty() && visit.has_leader() && unchecked.iter().all(Option::is_none);
-    html! {
+    let markup = html! {
         @if is_well {
             p.notice.good {
                 strong { "Nothing is wrong right now." }
-                " All nodes respond, keep up and have room. No group has parked events."
+                " All nodes respond, keep up and have room. No group has parked events, or is far behind."
             }
         } @else if !found.is_empty() {
             h2 { "What is wrong right now" }
             (problems::list(found))
         }
         @for sentence in unchecked.into_iter().flatten() { p.muted { (sentence) } }
+    };
+    (markup, groups.unwrap_or_default().groups)
+}
+
+/// The groups with the oldest backlogs, as the leader knows them, and whether these are all that may be behind.
+async fn with_consumers(visit: &Visit, groups: &[v1::Group]) -> (Vec<v1::Group>, bool) {
+    let mut suspects = Vec::from_iter(groups.iter().filter(|group| problems::may_be_behind(group)));
+    suspects.sort_by_key(|group| Reverse(group.oldest_unsettled_ms));
+    let ask = async |group: &v1::Group| {
+        let name = group.definition.as_ref()?.name.clone();
+        let request = v1::GetGroupRequest { boundary: group.boundary.clone(), name, consistency: None };
+        Some(v1::Group { boundary: group.boundary.clone(), ..visit.call(request).await.ok()?.group? })
+    };
+    let asked = suspects.iter().take(if visit.has_leader() { ASKED_MAX } else { 0 });
+    let mut calls = Vec::new();
+    for group in asked {
+        calls.push(ask(group));
     }
+    let known = Vec::from_iter(join_all(calls).await.into_iter().flatten());
+    let is_whole = known.len() == suspects.len();
+    (known, is_whole)
 }
 
 /// Says why the list of problems may lack some.
@@ -161,27 +200,77 @@ fn unchecked<T>(
     Some(format!("{what} were not checked: {why}."))
 }
 
-async fn row(visit: &Visit, boundary: &v1::Boundary) -> [Markup; 6] {
-    let v1::BoundaryDefinition { name, description, .. } = boundary.definition.clone().unwrap_or_default();
-    let is_active = boundary.state() == BoundaryState::Active;
-    let link = if is_active && visit.may(v1::Right::Read, &name) {
-        links::boundary(&name)
-    } else {
-        links::tab(&name, "settings")
-    };
+async fn statistics(visit: &Visit, boundary: &v1::Boundary) -> Option<v1::BoundaryStatistics> {
+    let name = boundary.definition.as_ref()?.name.clone();
     let rights =
         [v1::Right::Read, v1::Right::Append, v1::Right::Subscribe, v1::Right::Consume, v1::Right::Manage];
-    let mut size = None;
-    if visit.is_open() || rights.into_iter().any(|right| visit.is_granted(right, &name)) {
-        let request = v1::GetBoundaryRequest { name: name.clone(), consistency: visit::local() };
-        size = visit.call(request).await.ok().and_then(|found| found.statistics);
+    if !visit.is_open() && !rights.into_iter().any(|right| visit.is_granted(right, &name)) {
+        return None;
     }
+    visit.call(v1::GetBoundaryRequest { name, consistency: visit::local() }).await.ok()?.statistics
+}
+
+/// What flows into the boundaries and out of them, as far as the visitor may see it.
+struct Traffic<'a> {
+    groups: &'a [v1::Group],
+    activity: Option<&'a v1::GetActivityResponse>,
+}
+
+impl Traffic<'_> {
+    /// Nothing if no member has told its own.
+    fn events_per_minute(&self, boundary: &str) -> Option<u64> {
+        let activity = self.activity.filter(|activity| !activity.members.is_empty())?;
+        Some(
+            activity
+                .boundaries
+                .iter()
+                .find(|one| one.boundary == boundary)
+                .map_or(0, |one| one.events_per_minute),
+        )
+    }
+
+    /// Nothing without a group.
+    fn lag_ms(&self, boundary: &str) -> Option<u64> {
+        self.groups
+            .iter()
+            .filter(|group| group.boundary == boundary)
+            .map(|group| group.oldest_unsettled_ms)
+            .max()
+    }
+}
+
+fn row(
+    visit: &Visit,
+    boundary: &v1::Boundary,
+    size: Option<v1::BoundaryStatistics>,
+    traffic: &Traffic<'_>,
+) -> [Markup; 8] {
+    let v1::BoundaryDefinition { name, description, .. } = boundary.definition.clone().unwrap_or_default();
+    let is_active = boundary.state() == BoundaryState::Active;
+    let link = if is_active { visit.link_to(&name) } else { links::tab(&name, "settings") };
+    let quota = v1::QuotaUse {
+        used_bytes: size.map_or(0, |size| size.quota_bytes.max(size.bytes)),
+        allowed_bytes: boundary.quota.unwrap_or_default().stored_bytes,
+        ..Default::default()
+    };
+    let is_full = quota.used_bytes >= quota.allowed_bytes;
     cells![
         { a data-row href=(link) { (name) } },
         { (state(visit, boundary)) },
-        { (description) },
+        { (quote::of(&description)) },
         { @if let Some(size) = size { (grouped(size.events)) } },
-        { @if let Some(size) = size { (bytes(size.bytes)) } },
+        {
+            @if quota::is_filling(&quota) { span.badge.bad[is_full].warn[!is_full] { (quota::percent(&quota)) " % of quota" } " " }
+            @if let Some(size) = size { (bytes(size.bytes)) }
+        },
+        { @if let Some(rate) = traffic.events_per_minute(&name) { (grouped(rate)) } },
+        {
+            @match traffic.lag_ms(&name) {
+                None => {},
+                Some(0) => "nothing",
+                Some(lag_ms) => a href=(links::tab(&name, "groups")) { (duration_ms(lag_ms)) },
+            }
+        },
         { (time::of(boundary.created_at)) },
     ]
 }

@@ -5,16 +5,17 @@ use serde_json::json;
 use tidemark_proto::{
     ApiError,
     text::{
-        figures::{bytes, grouped},
+        figures::{bytes, duration_ms, grouped},
         health, operations, scrub,
     },
     v1::{self, MemberInfo, Role, change_members_request},
 };
 
+use super::connections;
 use crate::{
     links,
     parts::{
-        archive, form,
+        activity, archive, form,
         layout::{Answer, Page},
         notice::Change,
         problems,
@@ -24,11 +25,13 @@ use crate::{
     visit::Visit,
 };
 
-const MEMBERS: Table<9> = Table([
+const MEMBERS: Table<11> = Table([
     ("Node", "type"),
     ("Role", "text"),
     ("Lags by", "figure"),
     ("Sync p99", "figure"),
+    ("Memory", "figure"),
+    ("CPU", "figure"),
     ("Log", "figure"),
     ("Database", "figure"),
     ("Disk free", "figure"),
@@ -44,14 +47,22 @@ const OTHER_CHANGES: [(&str, &str); 3] = [
 ];
 
 pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
-    let cluster = visit.call(v1::GetClusterInfoRequest {}).await?;
+    let (cluster, activity) =
+        tokio::join!(visit.call(v1::GetClusterInfoRequest {}), activity::of_cluster(visit));
+    let cluster = cluster?;
+    let usages = activity.and_then(Result::ok).unwrap_or_default().members;
+    let usage_of = |member: &MemberInfo| usages.iter().find(|usage| usage.node_id == member.node_id);
+    let responding = Vec::from_iter(cluster.members.iter().filter(|member| member.reachable));
     let body = html! {
         div #members data-refresh {
             p { (summary(visit, &cluster)) }
             @if let Some(progress) = scrub::progress(&cluster).filter(|_| !health::lacks_permission(&cluster)) { p.notice { "The " (progress) "." } }
             @for running in operations::of_cluster(&cluster) { p.notice { (running) } }
             (problems::list(problems::of_cluster(&cluster, visit.node.wall_clock_ms)))
-            (MEMBERS.of(cluster.members.iter().map(|member| row(visit, &cluster, member)), "This node knows no members yet."))
+            (MEMBERS.of(cluster.members.iter().map(|member| row(visit, &cluster, member, usage_of(member))), "This node knows no members yet."))
+            @if visit.may(v1::Right::Operate, "") && !responding.is_empty() {
+                div.actions { @for member in responding { a.button href=(connections::link(member.node_id)) { "Connections of node " (member.node_id) } } }
+            }
             (archive::section(&cluster, visit.node.wall_clock_ms))
         }
         section.same {
@@ -106,7 +117,12 @@ fn summary(visit: &Visit, cluster: &v1::GetClusterInfoResponse) -> String {
     )
 }
 
-fn row(visit: &Visit, cluster: &v1::GetClusterInfoResponse, member: &MemberInfo) -> [Markup; 9] {
+fn row(
+    visit: &Visit,
+    cluster: &v1::GetClusterInfoResponse,
+    member: &MemberInfo,
+    usage: Option<&v1::MemberUsage>,
+) -> [Markup; 11] {
     let known = |figure: String| if member.reachable { figure } else { String::new() };
     let role = match member.role() {
         Role::Leader if !visit.has_leader() => "leader without a quorum",
@@ -119,9 +135,11 @@ fn row(visit: &Visit, cluster: &v1::GetClusterInfoResponse, member: &MemberInfo)
     let node = form::hidden("node", &member.node_id.to_string());
     cells![
         { "node " (member.node_id) " " span.position { (member.client_address) } },
-        { (role) @if !member.reachable && !health::lacks_permission(cluster) { span.badge.bad { "does not respond" } } },
+        { (role) @if !member.reachable && !health::lacks_permission(cluster) { (absence(member)) } },
         { (known(format!("{} entries", grouped(member.lag_entries)))) },
         { (known(format!("{:.1} ms", member.fsync_p99_us as f64 / 1e3))) },
+        { @if let Some(usage) = usage.filter(|usage| usage.memory_bytes > 0) { (bytes(usage.memory_bytes)) } },
+        { @if let Some(usage) = usage { (processor(usage)) } },
         { (known(bytes(member.log_bytes))) },
         { (known(bytes(member.database_bytes))) },
         { (disk(member)) },
@@ -139,6 +157,24 @@ fn row(visit: &Visit, cluster: &v1::GetClusterInfoResponse, member: &MemberInfo)
             }
         },
     ]
+}
+
+/// A leader counts the silence only from its own election, so the member may have been down for longer.
+fn absence(member: &MemberInfo) -> Markup {
+    let silent_ms = member
+        .replication
+        .as_ref()
+        .map(|progress| progress.silent_ms)
+        .filter(|silent_ms| *silent_ms >= 1_000);
+    html! {
+        span.badge.bad { "does not respond" }
+        @if let Some(silent_ms) = silent_ms { p.muted { "for at least " (duration_ms(silent_ms)) } }
+    }
+}
+
+fn processor(usage: &v1::MemberUsage) -> Markup {
+    let title = format!("Of one core, in the last {}", duration_ms(usage.elapsed_ms));
+    html! { @if let Some(percent) = (100 * usage.processor_ms).checked_div(usage.elapsed_ms) { span title=(title) { (percent) " %" } } }
 }
 
 fn disk(member: &MemberInfo) -> Markup {

@@ -44,6 +44,21 @@ pub(crate) fn query(text: &str) -> Result<Option<v1::Query>, QueryTextError> {
     (!text.is_empty()).then(|| parse_redundant_query(text)).transpose()
 }
 
+/// `link` gives the address of the page with another query.
+pub(super) fn mistake(text: &str, error: &QueryTextError, link: impl Fn(&str) -> String) -> Markup {
+    let (before, after) =
+        text.split_at(text.char_indices().nth(error.at).map_or(text.len(), |(index, _)| index));
+    html! {
+        div.notice.bad role="alert" {
+            p { strong { "The query has a mistake at character " (error.at + 1) ": " (error.why) "." } }
+            pre { code { (before) mark { @if after.is_empty() { " " } (after) } } }
+            @if let Some(instead) = &error.instead {
+                p { "Did you mean " a href=(link(instead)) { code { (instead) } } "?" }
+            }
+        }
+    }
+}
+
 pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     let params = &visit.params;
     let direction =
@@ -58,7 +73,8 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     let query = match query(params.trimmed("q")) {
         Ok(query) => query,
         Err(error) => {
-            let page = Page::new("Events", html! { (search.form(None)) (search.mistake(&error)) });
+            let mistake = mistake(params.trimmed("q"), &error, |instead| search.link(&[("q", instead)]));
+            let page = Page::new("Events", html! { (search.form(None)) (mistake) });
             return Ok(page.with_status(axum::http::StatusCode::BAD_REQUEST).into());
         }
     };
@@ -168,21 +184,6 @@ impl Search<'_> {
                 @if let Some(head) = head { button type="button" data-live=(tail(head)) aria-pressed="false" hidden { "Live" } }
             }
             p.muted #live role="status" {}
-        }
-    }
-
-    fn mistake(&self, error: &QueryTextError) -> Markup {
-        let text = self.visit.params.trimmed("q");
-        let (before, after) =
-            text.split_at(text.char_indices().nth(error.at).map_or(text.len(), |(index, _)| index));
-        html! {
-            div.notice.bad role="alert" {
-                p { strong { "The query has a mistake at character " (error.at + 1) ": " (error.why) "." } }
-                pre { code { (before) mark { @if after.is_empty() { " " } (after) } } }
-                @if let Some(instead) = &error.instead {
-                    p { "Did you mean " a href=(self.link(&[("q", instead)])) { code { (instead) } } "?" }
-                }
-            }
         }
     }
 

@@ -15,7 +15,7 @@ use crate::{
     parts::{
         event_row, form,
         layout::{Answer, Page},
-        problems,
+        problems, quote,
         shell_command::Same,
         table::{Table, cells, pager},
         time,
@@ -23,8 +23,13 @@ use crate::{
     visit::Visit,
 };
 
-const PARKED: Table<4> =
-    Table([("Event", "type"), ("Reason", "text"), ("Attempts", "figure"), ("Parked", "when")]);
+const PARKED: Table<5> = Table([
+    ("Event", "type"),
+    ("Data", "data"),
+    ("Reason", "text"),
+    ("Attempts", "figure"),
+    ("Parked", "when"),
+]);
 const CONSUMERS: Table<3> = Table([("Name", "type"), ("Node", "figure"), ("In flight", "figure")]);
 
 pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
@@ -35,7 +40,9 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
         consistency: visit.consistency(),
     };
     let from = visit.params.position("from")?;
-    let (group, parked) = tokio::join!(visit.call(request), parked::page(visit, from, ROWS));
+    let parked =
+        futures::future::OptionFuture::from(visit.may_consume().then(|| parked::page(visit, from, ROWS)));
+    let (group, parked) = tokio::join!(visit.call(request), parked);
     let group = group?.group.unwrap_or_default();
     let consumer = |one: &v1::Consumer| cells![{ @if one.name.is_empty() { "without a name" } (one.name) }, { (one.node_id) }, { (grouped(one.in_flight)) }];
     let none = if visit.has_leader() {
@@ -48,7 +55,11 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
             @for (name, figure) in groups::named_figures(visit, &group) { div { dt { (name) } dd { (figure) } } }
         }
         section #parked data-refresh {
-            h2 { "Parked events" } (failure::part(visit, parked, |page| parked_events(visit, &page, group.parked)))
+            h2 { "Parked events" }
+            @match parked {
+                Some(page) => (failure::part(visit, page, |page| parked_events(visit, &page, group.parked))),
+                None => p.empty { "This list needs the permission CONSUME for the group." },
+            }
         }
         section #consumers data-refresh { h2 { "Consumers" } (problems::list(problems::of_consumers(boundary, &group))) (CONSUMERS.of(group.consumers.iter().map(consumer), none)) }
         section { h2 { "Definition" } (definition(&group)) }
@@ -65,13 +76,18 @@ fn parked_events(visit: &Visit, page: &v1::ListParkedResponse, all: u64) -> Mark
         let position = observed_text(parked.position.as_ref());
         cells![
             {
-                input type="checkbox" name="event" value=(position) aria-label=(format!("Choose {position}")) data-row; " "
-                @match &parked.event {
-                    Some(event) => (event_row::mention(visit.boundary(), event)),
-                    None => { "expired " span.position { (position) } }
+                span {
+                    input type="checkbox" name="event" value=(position) aria-label=(format!("Choose {position}")) data-row; " "
+                    @match &parked.event {
+                        Some(event) if visit.may(v1::Right::Read, visit.boundary()) => (event_row::mention(visit.boundary(), event)),
+                        // A consumer gets the event from this list, but not from its page.
+                        Some(event) => { (event.event_type) " " span.position { (position) } },
+                        None => { "expired " span.position { (position) } }
+                    }
                 }
             },
-            { (parked.reason) },
+            { @if let Some(event) = &parked.event { (event_row::expandable(event)) } },
+            { (quote::of(&parked.reason)) },
             { (parked.attempts) },
             { (time::of(parked.parked_at)) },
         ]
@@ -83,10 +99,10 @@ fn parked_events(visit: &Visit, page: &v1::ListParkedResponse, all: u64) -> Mark
             @if !page.events.is_empty() {
                 div.actions {
                     (form::submit(visit, "primary", "Deliver the chosen again"))
-                    button data-writes formmethod="get" formaction=(format!("{own}/skip"))
-                        disabled[!visit.has_leader()] { "Skip the chosen…" }
+                    button data-writes formmethod="get" formaction=(format!("{own}/purge"))
+                        disabled[!visit.has_leader()] { "Purge the chosen…" }
                     a.button href=(format!("{own}/replay?all=1")) { "Deliver all " (grouped(all)) " again…" }
-                    a.button href=(format!("{own}/skip?all=1")) { "Skip all " (grouped(all)) "…" }
+                    a.button href=(format!("{own}/purge?all=1")) { "Purge all " (grouped(all)) "…" }
                 }
             }
         }

@@ -24,11 +24,12 @@ use crate::{
 /// More than other lists have, so that most clusters see all their parked groups on top.
 const GROUPS_PER_PAGE: u32 = 200;
 
-const GROUPS: Table<8> = Table([
+const GROUPS: Table<9> = Table([
     ("Group", "type"),
     ("Boundary", "text"),
     ("Behind", "figure"),
     ("Oldest", "figure"),
+    ("Delivered/min", "figure"),
     ("In flight", "figure"),
     ("Retrying", "figure"),
     ("Parked", "figure"),
@@ -59,7 +60,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         html! {
             @if page.groups.iter().any(|group| group.parked > 0) {
                 p.notice.warn {
-                    "Parked events wait for a decision. Open their group to see why they failed, then deliver them again or skip them."
+                    "Parked events wait for a decision. Open their group to see why they failed, then deliver them again or purge them."
                 }
             }
             (GROUPS.of(page.groups.iter().map(|group| row(visit, group)), empty))
@@ -75,13 +76,13 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Page::new("Consumer groups", body).same_as(same))
 }
 
-fn row(visit: &Visit, group: &v1::Group) -> [Markup; 8] {
+fn row(visit: &Visit, group: &v1::Group) -> [Markup; 9] {
     let boundary = if group.boundary.is_empty() { visit.boundary() } else { &group.boundary };
     let name = group.definition.as_ref().map_or("", |definition| &definition.name);
-    let [behind, oldest, in_flight, retrying, parked, consumers] = figures(visit, group);
+    let [behind, oldest, rate, in_flight, retrying, parked, consumers] = figures(visit, group);
     let [name, boundary] =
         cells![{ a data-row href=(links::group(boundary, name)) { (name) } }, { (boundary) }];
-    [name, boundary, behind, oldest, in_flight, retrying, parked, consumers]
+    [name, boundary, behind, oldest, rate, in_flight, retrying, parked, consumers]
 }
 
 /// The figures of a group with their names.
@@ -92,12 +93,13 @@ pub(super) fn named_figures(
     GROUPS.0.into_iter().skip(2).map(|(name, _)| name).zip(figures(visit, group))
 }
 
-fn figures(visit: &Visit, group: &v1::Group) -> [Markup; 6] {
+fn figures(visit: &Visit, group: &v1::Group) -> [Markup; 7] {
     let of_leader =
         |figure| html! { @if visit.has_leader() { (grouped(figure)) } @else { span.muted { "unknown" } } };
     cells![
         { @if !group.backlog_is_exact && group.backlog > 0 { "≤ " } (grouped(group.backlog)) },
         { @if group.oldest_unsettled_ms > 0 { (duration_ms(group.oldest_unsettled_ms)) } @else { "–" } },
+        { (of_leader(group.deliveries_per_minute)) },
         { (of_leader(group.in_flight)) },
         { (grouped(group.retrying)) },
         { @if group.parked > 0 { span.badge.warn { (grouped(group.parked)) } } @else { "0" } },

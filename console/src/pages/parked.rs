@@ -1,4 +1,4 @@
-//! Delivers parked events again or skips them, and asks first where that is final or concerns all.
+//! Delivers parked events again or purges them, and asks first where that is final or concerns all.
 
 use maud::{Markup, html};
 use tidemark_proto::{
@@ -50,9 +50,9 @@ pub(crate) async fn confirm_replay(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(confirmation(visit, &choice, (&label, consequence), &form::submit(visit, "primary", &label)))
 }
 
-pub(crate) async fn confirm_skip(visit: &Visit) -> Result<Answer, ApiError> {
+pub(crate) async fn confirm_purge(visit: &Visit) -> Result<Answer, ApiError> {
     let choice = choice(visit).await?;
-    let label = format!("Skip {}", counted(choice.count, "event"));
+    let label = format!("Purge {}", counted(choice.count, "event"));
     let button = match visit.params.text("all") {
         "" => form::submit(visit, "danger", &label),
         _ => form::confirmation(visit, visit.params.text("group"), &label),
@@ -76,37 +76,37 @@ pub(crate) async fn replay(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Change::Replayed.of_events(replayed, &group_link(visit)))
 }
 
-pub(crate) async fn skip(visit: &Visit) -> Result<Answer, ApiError> {
+pub(crate) async fn purge(visit: &Visit) -> Result<Answer, ApiError> {
     if !visit.params.text("first").is_empty() {
         visit.params.confirms(visit.params.text("group"))?;
     }
-    let mut skipped = 0;
+    let mut purged = 0;
     for (first, last) in ranges(visit)? {
         let (boundary, group) = names(visit);
         let confirm = !visit.params.text("loss").is_empty();
         let request =
             v1::PurgeParkedRequest { boundary, group, first: Some(first), last: Some(last), confirm };
-        skipped += match visit.call(request).await {
+        purged += match visit.call(request).await {
             Err(ApiError::InvalidRequest { field, why }) if field == "confirm" => {
-                return Ok(confirm_loss(visit, &why, skipped));
+                return Ok(confirm_loss(visit, &why, purged));
             }
             answer => answer?.purged,
         };
     }
-    Ok(Change::Skipped.of_events(skipped, &group_link(visit)))
+    Ok(Change::Purged.of_events(purged, &group_link(visit)))
 }
 
-/// Repeats the form of a skip that the node has refused, because retention would then remove the events.
-fn confirm_loss(visit: &Visit, why: &str, skipped: u64) -> Answer {
+/// Repeats the form of a purge that the node has refused, because retention would then remove the events.
+fn confirm_loss(visit: &Visit, why: &str, purged: u64) -> Answer {
     let body = html! {
-        @if skipped > 0 { p { "The group has skipped " (counted(skipped, "event")) " before the next was refused." } }
+        @if purged > 0 { p { "The group has purged " (counted(purged, "event")) " before the next was refused." } }
         p.notice { "The node says: " (why) "." }
         form.stack method="post" action=(visit.uri.path()) {
             @for name in ["event", "first", "last", "confirm"] {
                 @for value in visit.params.all(name) { (form::hidden(name, value)) }
             }
             (form::hidden("loss", "confirmed"))
-            (form::submit(visit, "danger", "Skip the events, and lose them"))
+            (form::submit(visit, "danger", "Purge the events, and lose them"))
         }
     };
     Page::new("Lose these events?", body).into()
@@ -170,8 +170,11 @@ fn confirmation(
     button: &Markup,
 ) -> Answer {
     let text = |position| observed_text(Some(&position));
-    let link =
-        |position| html! { a href=(links::event(visit.boundary(), position)) { code { (text(position)) } } };
+    let may_read = visit.may(v1::Right::Read, visit.boundary());
+    let link = |position| {
+        let shown = html! { code { (text(position)) } };
+        html! { @if may_read { a href=(links::event(visit.boundary(), position)) { (shown) } } @else { (shown) } }
+    };
     let body = html! {
         p { (consequence) }
         @if !choice.is_whole { p.notice { "These are the first ones. Repeat this for the others." } }

@@ -9,7 +9,7 @@ use tidemark_proto::{
     v1,
 };
 
-use super::ROWS;
+use super::{ROWS, events};
 use crate::{
     failure, links,
     parts::{
@@ -26,30 +26,84 @@ use crate::{
 /// Conditions of one event that are shown.
 const CONDITIONS_MAX: usize = 5;
 
+const SEARCHES_MAX: u32 = 20;
+const SEARCHED_AT_ONCE: u32 = 500;
+
+const TITLE: &str = "Scheduled events";
+
 const SCHEDULE: Table<5> =
     Table([("Due", "when"), ("Time", "when"), ("Type", "type"), ("Data", "data"), ("Actions", "act")]);
 
 pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     let (boundary, from_position) = (visit.boundary(), visit.params.position("from")?);
+    let own = links::tab(boundary, "schedule");
+    let text = visit.params.trimmed("q");
+    let form = html! {
+        form.search role="search" {
+            label.grow {
+                span { "Query" }
+                input.query type="search" name="q" value=(text) placeholder="@type=PaymentOverdue and order=o-1"
+                    data-query autocomplete="off" autocapitalize="off" spellcheck="false";
+            }
+            button { "Find" }
+        }
+    };
+    let query = match events::query(text) {
+        Ok(query) => query,
+        Err(error) => {
+            let mistake = events::mistake(text, &error, |instead| links::with(&own, &[("q", instead)]));
+            let page = Page::new(TITLE, html! { (form) (mistake) });
+            return Ok(page.with_status(axum::http::StatusCode::BAD_REQUEST).into());
+        }
+    };
     let request = v1::ListScheduledRequest {
         boundary: boundary.to_owned(),
         from_position,
         count: ROWS,
         consistency: visit.consistency(),
-        query: None,
+        query,
     };
-    let own = links::tab(boundary, "schedule");
-    let rows = failure::part(visit, visit.call(request).await, |page| {
-        let next = page.next_position.map(|next| links::with(&own, &[("from", &observed_text(Some(&next)))]));
+    let rows = failure::part(visit, search(visit, request).await, |page| {
+        let link = |from: &str| links::with(&own, &[("q", text), ("from", from)]);
+        let next = page.next_position.map(|next| link(&observed_text(Some(&next))));
+        let empty = match (text, &next) {
+            ("", _) => "No event is scheduled. Write one with a delay to schedule it.",
+            (_, None) => "No scheduled event matches.",
+            (_, Some(_)) => "No match so far. “Later” searches the next events.",
+        };
+        let matches = if text.is_empty() { "" } else { " These match." };
         html! {
-            @if !page.events.is_empty() { p.muted { (counted(page.scheduled, "event")) " in all, the earliest first." } }
-            (SCHEDULE.of(page.events.iter().map(|event| row(visit, event)), "No event is scheduled. Write one with a delay to schedule it."))
-            (pager([("Earliest", from_position.map(|_| own.clone())), ("Later", next)]))
+            @if !page.events.is_empty() { p.muted { (counted(page.scheduled, "event")) " in all, the earliest first." (matches) } }
+            (SCHEDULE.of(page.events.iter().map(|event| row(visit, event)), empty))
+            (pager([("Earliest", from_position.map(|_| link(""))), ("Later", next)]))
         }
     });
-    let request = json!({"boundary": boundary, "count": ROWS});
-    let same = Same::new("schedule list", "Schedules/ListScheduled", request).flag("-b", boundary);
-    Ok(Page::new("Scheduled events", html! { div #schedule data-refresh { (rows) } }).same_as(same))
+    let request = json!({"boundary": boundary, "query": text, "count": ROWS});
+    let same =
+        Same::new("schedule list", "Schedules/ListScheduled", request).flag("-b", boundary).flag("-q", text);
+    Ok(Page::new(TITLE, html! { (form) div #schedule data-refresh { (rows) } }).same_as(same))
+}
+
+/// A call searches only `count` events, so with a query several are needed to fill a page.
+async fn search(
+    visit: &Visit,
+    request: v1::ListScheduledRequest,
+) -> Result<v1::ListScheduledResponse, ApiError> {
+    let mut found = visit.call(request.clone()).await?;
+    for _ in (0..SEARCHES_MAX).filter(|_| request.query.is_some()) {
+        if found.next_position.is_none() || found.events.len() >= ROWS as usize {
+            break;
+        }
+        let next = v1::ListScheduledRequest {
+            from_position: found.next_position,
+            count: SEARCHED_AT_ONCE,
+            ..request.clone()
+        };
+        let page = visit.call(next).await?;
+        found.events.extend(page.events);
+        found.next_position = page.next_position;
+    }
+    Ok(found)
 }
 
 pub(crate) async fn cancel(visit: &Visit) -> Result<Answer, ApiError> {

@@ -21,6 +21,7 @@ use crate::{
         form, history,
         layout::{Answer, Page},
         notice::Change,
+        quote,
         shell_command::Same,
         table::{Table, cells},
         time,
@@ -160,13 +161,19 @@ fn facts(visit: &Visit, found: v1::GetBoundaryResponse, holds: &[v1::Hold]) -> M
         (quota.events_per_second > 0)
             .then(|| format!("{} a second", counted(quota.events_per_second, "event"))),
         (quota.bytes_per_second > 0).then(|| format!("{} a second", bytes(quota.bytes_per_second))),
-        (quota.stored_bytes > 0).then(|| format!("{} stored", bytes(quota.stored_bytes))),
+        (quota.stored_bytes > 0).then(|| {
+            format!(
+                "{} stored, of which {} are used",
+                bytes(quota.stored_bytes),
+                bytes(statistics.quota_bytes.max(statistics.bytes))
+            )
+        }),
     ];
     let limits = Vec::from_iter(limits.into_iter().flatten()).join(", ");
     html! {
         dl.facts {
             dt { "State" } dd { (boundaries::state(visit, &boundary)) }
-            @if !definition.description.is_empty() { dt { "Description" } dd { (definition.description) } }
+            @if !definition.description.is_empty() { dt { "Description" } dd { (quote::of(&definition.description)) } }
             dt { "Size" } dd { (counted(statistics.events, "event")) ", " (bytes(statistics.bytes)) }
             dt { "Scheduled" } dd { (grouped(statistics.scheduled)) }
             dt { "Groups" } dd { (grouped(statistics.groups)) }

@@ -11,6 +11,7 @@ use crate::{
         form,
         layout::{Answer, Page},
         notice::Change,
+        quote,
         shell_command::{Same, to_copy},
         table::{Table, cells},
         time,
@@ -155,7 +156,7 @@ fn token_row(visit: &Visit, token: &v1::Token) -> [Markup; 5] {
     let revoke = html! { (form::hidden("id", &token.id.to_string())) (form::submit(visit, "danger", "Revoke the token")) };
     cells![
         { code { (format!("{:x}", token.id)) } },
-        { @if token.session { span.badge { "session" } " " } (token.description) " " (access::grants(&token.grants)) },
+        { @if token.session { span.badge { "session" } " " } (quote::of(&token.description)) (access::grants(&token.grants)) },
         { (time::of(token.issued_at)) },
         { @if token.expires_at.is_some() { (time::of(token.expires_at)) } @else { "never" } },
         { (form::folded("Revoke", &format!("{}/revoke-token", links::user(&token.user)), &revoke)) },

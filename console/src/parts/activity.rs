@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use tidemark_proto::{
+    ApiError,
     text::figures::grouped,
     v1::{self, ActivityMinute, Right},
 };
@@ -12,15 +13,18 @@ use crate::{failure, visit::Visit};
 const HEIGHT: u64 = 48;
 const STEP: usize = 5;
 
-pub(crate) async fn graphs(visit: &Visit) -> Markup {
+/// Nothing if the visitor may not see it, or the node runs an earlier release.
+pub(crate) async fn of_cluster(visit: &Visit) -> Option<Result<v1::GetActivityResponse, ApiError>> {
     if !visit.is_open() && !visit.is_granted(Right::Observe, "") {
-        return html! {};
+        return None;
     }
     let answer = visit.call(v1::GetActivityRequest {}).await;
-    // An earlier release.
-    if answer.as_ref().is_err_and(|error| error.code() == tonic::Code::Unimplemented) {
-        return html! {};
-    }
+    Some(answer)
+        .filter(|answer| !answer.as_ref().is_err_and(|error| error.code() == tonic::Code::Unimplemented))
+}
+
+pub(crate) fn graphs(visit: &Visit, answer: Option<Result<v1::GetActivityResponse, ApiError>>) -> Markup {
+    let Some(answer) = answer else { return html! {} };
     failure::part(visit, answer, |activity| {
         let series = |figure: fn(&ActivityMinute) -> u64| Vec::from_iter(activity.minutes.iter().map(figure));
         let (saves, conflicts, latencies) =

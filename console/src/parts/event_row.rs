@@ -18,6 +18,9 @@ use crate::links;
 /// More would leave no room for the data.
 const FIELDS_MAX: usize = 3;
 
+/// A list has 50 events.
+const EXPANDED_BYTES_MAX: usize = 16 << 10;
+
 /// The list of a boundary's events, with a column for each of the first fields that a query names.
 pub(crate) struct EventTable {
     boundary: String,
@@ -79,6 +82,21 @@ pub(crate) fn preview(event: &v1::Event) -> Markup {
             code.preview { (json::preview(&event.data)) }
         } @else {
             span.muted { (bytes(event.data.len() as u64)) " of " (event.content_type) }
+        }
+    }
+}
+
+/// As [`preview`], and a click shows up to 16 KiB of the data.
+pub(crate) fn expandable(event: &v1::Event) -> Markup {
+    if !is_json(&event.content_type) {
+        return preview(event);
+    }
+    let shown = &event.data[..event.data.len().min(EXPANDED_BYTES_MAX)];
+    let (text, is_whole) = json::indented(shown);
+    html! {
+        details.whole {
+            summary title="Show all data" { (preview(event)) }
+            pre { (text) @if !is_whole || shown.len() < event.data.len() { "…" } }
         }
     }
 }

@@ -13,9 +13,10 @@ use tidemark_proto::{
 use super::{notice, shell_command::Same, time};
 use crate::{Credentials, assets, links, visit::Visit};
 
-const MENU: [(&str, &str); 5] = [
+const MENU: [(&str, &str); 6] = [
     ("Boundaries", links::HOME),
     ("Groups", links::GROUPS),
+    ("Subscribers", links::SUBSCRIBERS),
     ("Cluster", links::CLUSTER),
     ("Leases", links::LEASES),
     ("Access", links::ACCESS),

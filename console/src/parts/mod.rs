@@ -9,6 +9,7 @@ pub(crate) mod json;
 pub(crate) mod layout;
 pub(crate) mod notice;
 pub(crate) mod problems;
+pub(crate) mod quote;
 pub(crate) mod shell_command;
 pub(crate) mod table;
 pub(crate) mod time;

@@ -29,7 +29,7 @@ changes! {
     Moved: "The event is moved.",
     Replayed: "The group delivers {events} again.",
     PartlyReplayed: "The group delivers {events} again and has no room for more. Repeat this after its consumers have handled them.",
-    Skipped: "The group has skipped {events}.",
+    Purged: "The group has purged {events}.",
     Transferred: "Leadership is handed over.",
     Promoted: "The node votes now.",
     Saved: "The change is saved.",

@@ -8,15 +8,22 @@ use tidemark_proto::{
         figures::{counted, duration_ms},
         groups,
         health::{self, Severity},
-        retention,
+        retention, scrub,
     },
     v1::{self, RelayState},
 };
 
+use super::quote;
 use crate::links;
 
 /// A conditional event is late after this time.
 const UNDECIDED_MS_MAX: u64 = 10_000;
+
+/// A group is behind if its oldest event has waited this long, as in the alert `TidemarkGroupStalled`.
+const BACKLOG_MS_MAX: u64 = 900_000;
+
+/// Without a consumer, it is also behind with this many events.
+const UNATTENDED_EVENTS_MAX: u64 = 1_000;
 
 /// Problems of one kind that are shown one by one.
 const LISTED_MAX: usize = 5;
@@ -24,15 +31,23 @@ const LISTED_MAX: usize = 5;
 pub(crate) struct Problem {
     severity: Severity,
     what: String,
+    /// What a user or a program has said about it.
+    quoted: String,
     next: Markup,
 }
 
+impl Problem {
+    fn quoting(self, text: &str) -> Self {
+        Self { quoted: text.to_owned(), ..self }
+    }
+}
+
 fn problem(what: String, next: Markup) -> Problem {
-    Problem { severity: Severity::Problem, what, next }
+    Problem { severity: Severity::Problem, what, quoted: String::new(), next }
 }
 
 fn warning(what: String, next: Markup) -> Problem {
-    Problem { severity: Severity::Warning, what, next }
+    Problem { severity: Severity::Warning, what, quoted: String::new(), next }
 }
 
 /// The worst first; nothing if there is none.
@@ -41,10 +56,10 @@ pub(crate) fn list(mut problems: Vec<Problem>) -> Markup {
     html! {
         @if !problems.is_empty() {
             ul.problems {
-                @for Problem { severity, what, next } in problems {
+                @for Problem { severity, what, quoted, next } in problems {
                     li {
                         span.badge.bad[severity != Severity::Warning].warn[severity == Severity::Warning] { (format!("{severity:?}")) }
-                        div { strong { (what) } p { (next) } }
+                        div { strong { (what) } (quote::of(&quoted)) p { (next) } }
                     }
                 }
             }
@@ -65,12 +80,20 @@ impl From<health::Problem> for Problem {
                 " " a href=(links::new_index(&costly.boundary, &costly.fields)) { "Create an index on " (costly.fields.join(", ")) }
             }
         };
-        Self { severity, what: what + ".", next }
+        Self { severity, what: what + ".", quoted: String::new(), next }
     }
 }
 
 pub(crate) fn of_cluster(cluster: &v1::GetClusterInfoResponse, now_ms: u64) -> Vec<Problem> {
     health::problems(cluster, now_ms).into_iter().map(Problem::from).collect()
+}
+
+pub(crate) fn of_scrub(cluster: &v1::GetClusterInfoResponse) -> Option<Problem> {
+    let obstacle = scrub::obstacle(cluster)?;
+    let next = html! {
+        "Until it ends, removed and erased data stays in the members' files. " a href=(links::CLUSTER) { "See what each member does" }
+    };
+    Some(warning(format!("The scrub is blocked: {obstacle}."), next))
 }
 
 pub(crate) fn of_retention(boundaries: &[v1::Boundary], now_ms: u64) -> impl Iterator<Item = Problem> {
@@ -95,7 +118,7 @@ pub(crate) fn of_groups(groups: &[v1::Group]) -> Vec<Problem> {
     let one = |group: &v1::Group| {
         let name = group.definition.as_ref().map_or("", |definition| &definition.name);
         let next = html! {
-            a href=(links::group(&group.boundary, name)) { "See why they failed" } ", then deliver them again or skip them."
+            a href=(links::group(&group.boundary, name)) { "See why they failed" } ", then deliver them again or purge them."
         };
         warning(
             format!("The group {name} of {} has parked {}.", group.boundary, counted(group.parked, "event")),
@@ -110,37 +133,68 @@ pub(crate) fn of_groups(groups: &[v1::Group]) -> Vec<Problem> {
     problems
 }
 
+/// Whether the group is behind, if it has no consumer. Only the leader knows that.
+pub(crate) fn may_be_behind(group: &v1::Group) -> bool {
+    group.oldest_unsettled_ms >= BACKLOG_MS_MAX
+        || group.oldest_unsettled_ms > 0 && group.backlog >= UNATTENDED_EVENTS_MAX
+}
+
+/// `groups` have their consumers.
+pub(crate) fn of_backlogs(groups: &[v1::Group]) -> Vec<Problem> {
+    let one = |group: &v1::Group| {
+        let name = &group.definition.as_ref()?.name;
+        let at_most = if group.backlog_is_exact { "" } else { "up to " };
+        let behind = format!(
+            "The group {name} of {} is {at_most}{} behind",
+            group.boundary,
+            counted(group.backlog, "event")
+        );
+        let age = format!("The oldest has waited for {}. ", duration_ms(group.oldest_unsettled_ms));
+        let link = html! { a href=(links::group(&group.boundary, name)) { "See the group" } };
+        if group.consumers.is_empty() && may_be_behind(group) {
+            let next =
+                html! { (age) "Start its workers, or delete the group if it is no longer needed. " (link) };
+            Some(warning(format!("{behind}, and has no consumer."), next))
+        } else {
+            let next = html! { (age) "Check its workers, or add some. " (link) };
+            (group.oldest_unsettled_ms >= BACKLOG_MS_MAX).then(|| warning(format!("{behind}."), next))
+        }
+    };
+    some_of(Vec::from_iter(groups.iter().filter_map(one)).into_iter(), "groups are behind", links::GROUPS)
+}
+
 pub(crate) fn of_subscribers(subscriptions: &[v1::Subscription]) -> Vec<Problem> {
-    let failures =
-        Vec::from_iter(subscriptions.iter().filter_map(health::subscriber_failure).map(Problem::from));
-    some_of(failures.into_iter(), "subscribers have failed", links::LEASES)
+    let one = |subscription: &v1::Subscription| {
+        let mut without_message = subscription.clone();
+        let message = std::mem::take(&mut without_message.failure.as_mut()?.message);
+        Some(Problem::from(health::subscriber_failure(&without_message)?).quoting(&message))
+    };
+    let failures = Vec::from_iter(subscriptions.iter().filter_map(one));
+    some_of(failures.into_iter(), "subscribers have failed", links::SUBSCRIBERS)
 }
 
 pub(crate) fn of_consumers(boundary: &str, group: &v1::Group) -> Vec<Problem> {
-    let differs = |text| {
-        health::Problem::new(
-            Severity::Warning,
-            "a consumer expects another definition",
-            format!("It is told: {text}."),
-        )
+    let differs = |text: &str| {
+        let next = html! { "It gets this warning each time it connects." };
+        warning("A consumer expects another definition.".to_owned(), next).quoting(text)
     };
     let differences = groups::differences(group).take(LISTED_MAX).map(differs);
-    health::blocked_group(boundary, group).into_iter().chain(differences).map(Problem::from).collect()
+    health::blocked_group(boundary, group).into_iter().map(Problem::from).chain(differences).collect()
 }
 
 pub(crate) fn of_relays(leases: &[v1::Lease]) -> Vec<Problem> {
     let one = |lease: &v1::Lease| {
         let relay = lease.relay.as_ref()?;
-        let (subject, cause) =
-            (format!("The relay of {}", lease.boundary), html! { span.muted { "(" (relay.last_error) ")" } });
+        let subject = format!("The relay of {}", lease.boundary);
         match relay.state() {
-            RelayState::Stopped => Some(problem(
-                format!("{subject} has stopped."),
-                html! { "It publishes nothing until you remove the cause. " (cause) },
-            )),
-            RelayState::Retrying => {
-                Some(warning(format!("{subject} fails and tries again."), html! { "Check NATS. " (cause) }))
+            RelayState::Stopped => {
+                let next = html! { "It publishes nothing until you remove the cause." };
+                Some(problem(format!("{subject} has stopped."), next).quoting(&relay.last_error))
             }
+            RelayState::Retrying => Some(
+                warning(format!("{subject} fails and tries again."), html! { "Check NATS." })
+                    .quoting(&relay.last_error),
+            ),
             RelayState::Connecting | RelayState::Running | RelayState::Unspecified => None,
         }
     };

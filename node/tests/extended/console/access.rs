@@ -181,7 +181,7 @@ async fn a_visitor_is_offered_exactly_the_changes_that_her_grants_allow() {
         ("APPEND:other*\nCONSUME:shop:mail*", ""),
         ("APPEND:sh*", "cancel move write"),
         ("MANAGE:shop", "boundaries create-index delete drop-index"),
-        ("CONSUME:*:bill*", "replay skip"),
+        ("CONSUME:*:bill*", "purge replay skip"),
         ("OPERATE", "transfer"),
     ];
     for (number, (grants, expected)) in cases.into_iter().enumerate() {

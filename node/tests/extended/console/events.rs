@@ -242,7 +242,7 @@ async fn a_query_gets_its_fields_as_columns_a_count_and_a_download() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_skip_that_lets_retention_remove_events_asks_again_with_their_number() {
+async fn a_purge_that_lets_retention_remove_events_asks_again_with_their_number() {
     let mut shop = Shop::start(1, |_| {}).await;
     shop.api
         .tell("Boundaries/ChangeBoundary", json!({"name": "shop", "untilSettled": true, "confirm": true}))
@@ -251,9 +251,9 @@ async fn a_skip_that_lets_retention_remove_events_asks_again_with_their_number()
     shop.park(json!({"name": "jobs"}), 1, "card refused").await;
     let group = format!("{EVENTS}/groups/jobs");
     let event = shop.visitor.get(&group).await.says(200, "card refused").value("event").to_owned();
-    let asked = shop.visitor.post(&format!("{group}/skip"), &[("event", &event)]).await;
+    let asked = shop.visitor.post(&format!("{group}/purge"), &[("event", &event)]).await;
     let form = ["event", "loss"].map(|name| (name, asked.says(200, "remove 1 event").value(name)));
-    shop.visitor.post(&format!("{group}/skip"), &form).await.says(200, "The group has skipped 1 event.");
+    shop.visitor.post(&format!("{group}/purge"), &form).await.says(200, "The group has purged 1 event.");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,6 +10,7 @@ mod browser;
 mod chromium;
 mod escaping;
 mod events;
+mod first_questions;
 mod fixture;
 mod nginx;
 mod operations;

@@ -5,7 +5,7 @@ use super::*;
 const GROUP: &str = "/console/b/shop/groups/~..";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn parked_events_are_reported_and_only_the_confirmed_ones_are_skipped() {
+async fn parked_events_are_reported_and_only_the_confirmed_ones_are_purged() {
     let mut shop = Shop::start(1, |_| {}).await;
     shop.save_types(["A", "B", "C", "D", "E"]).await;
     shop.api.tell("Groups/CreateGroup", json!({"boundary": "shop", "definition": {"name": "-calm"}})).await;
@@ -18,20 +18,20 @@ async fn parked_events_are_reported_and_only_the_confirmed_ones_are_skipped() {
     assert_eq!(shop.visitor.get("/console/groups").await.rows(), ["..", "-calm"]);
 
     let first = shop.visitor.get(GROUP).await.says(200, "card refused").value("event").to_owned();
-    let skip = format!("{GROUP}/skip");
-    shop.visitor.get(&skip).await.says(400, "tick 1 to 50 events");
-    shop.visitor.post(&skip, &[]).await.says(400, "tick 1 to 50 events");
-    shop.visitor.get(&format!("{skip}?event={first}")).await.says(200, "Skip 1 event?");
-    shop.visitor.post(&skip, &[("event", &first)]).await.says(200, "The group has skipped 1 event.");
+    let purge = format!("{GROUP}/purge");
+    shop.visitor.get(&purge).await.says(400, "tick 1 to 50 events");
+    shop.visitor.post(&purge, &[]).await.says(400, "tick 1 to 50 events");
+    shop.visitor.get(&format!("{purge}?event={first}")).await.says(200, "Purge 1 event?");
+    shop.visitor.post(&purge, &[("event", &first)]).await.says(200, "The group has purged 1 event.");
 
-    let asked = shop.visitor.get(&format!("{skip}?all=1")).await;
-    let range = ["first", "last"].map(|name| (name, asked.says(200, "Skip 3 events?").value(name)));
-    shop.visitor.post(&skip, &range).await.says(400, "nothing was changed");
+    let asked = shop.visitor.get(&format!("{purge}?all=1")).await;
+    let range = ["first", "last"].map(|name| (name, asked.says(200, "Purge 3 events?").value(name)));
+    shop.visitor.post(&purge, &range).await.says(400, "nothing was changed");
     shop.park(json!({"name": ".."}), 1, "parked later").await;
-    let skipped = shop.visitor.post(&skip, &[range[0], range[1], ("confirm", "..")]).await;
-    skipped.says(200, "The group has skipped 3 events.").says(200, "Skip all 1…");
+    let purged = shop.visitor.post(&purge, &[range[0], range[1], ("confirm", "..")]).await;
+    purged.says(200, "The group has purged 3 events.").says(200, "Purge all 1…");
 
-    let asked = shop.visitor.get(skipped.link("Deliver all 1 again…").unwrap()).await;
+    let asked = shop.visitor.get(purged.link("Deliver all 1 again…").unwrap()).await;
     let range = ["first", "last"].map(|name| (name, asked.value(name)));
     shop.visitor
         .post(&format!("{GROUP}/replay"), &range)
