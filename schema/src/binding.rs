@@ -20,7 +20,7 @@ pub(crate) fn objection<'a>(
     data: &'a Json<'a>,
     budget: &mut Budget,
 ) -> Outcome<'a> {
-    if are_versions(binding, fitted, budget)? {
+    if is_of_other_version(binding, fitted, data, budget)? {
         return Ok(None);
     }
     let mut reader = Reader { schema: binding, fitted, budget, is_under_former_name: false };
@@ -33,13 +33,19 @@ pub(crate) fn objection<'a>(
     Ok(found.filter(|_| !is_readable))
 }
 
-/// Whether a field such as `version` has one value in one schema, and another value in the other. No event could suit both.
-fn are_versions(one: &Schema, other: &Schema, budget: &mut Budget) -> Result<bool, OverBudget> {
-    let tags = tags_of(one, ROOT);
+/// Whether `data` has a field such as `version`, for which both schemas have a constant, and not the same one. No such event could suit both.
+fn is_of_other_version(
+    binding: &Schema,
+    fitted: &Schema,
+    data: &Json<'_>,
+    budget: &mut Budget,
+) -> Result<bool, OverBudget> {
+    let mut tags = tags_of(binding, ROOT);
+    tags.retain(|(key, _)| data.get(key).is_some());
     if tags.is_empty() {
         return Ok(false);
     }
-    let others = tags_of(other, ROOT);
+    let others = tags_of(fitted, ROOT);
     budget.spend(tags.len() * (1 + others.len() / 8))?;
     Ok(tags.iter().any(|(key, value)| others.iter().any(|(same, another)| key == same && value != another)))
 }

@@ -19,7 +19,7 @@ pub struct Counters {
     pub scheduled: u64,
     /// The bytes of those, as far as they were scheduled or upgraded from feature level 14 on.
     pub scheduled_bytes: u64,
-    /// Bytes of conditions, idempotency keys, tracked sources and other imported rows, as far as they were stored from feature level 31 on.
+    /// Bytes of conditions, tracked sources and other imported rows, as far as they were stored from feature level 31 on.
     pub other_bytes: u64,
 }
 

@@ -126,7 +126,7 @@ async fn health(visit: &Visit) -> (Markup, Vec<v1::Group>) {
     let mut found = Vec::new();
     found.extend(cluster.iter().flat_map(|cluster| problems::of_cluster(cluster, visit.node.wall_clock_ms)));
     found.extend(cluster.iter().filter_map(problems::of_scrub));
-    found.extend(problems::of_backlogs(&behind));
+    found.extend(problems::of_backlogs(visit, &behind));
     found.extend(node.iter().filter_map(problems::of_schedule));
     found.extend(groups.iter().flat_map(|page| problems::of_groups(&page.groups)));
     found.extend(subscribers.iter().flatten().flat_map(|page| problems::of_subscribers(&page.subscriptions)));
@@ -169,7 +169,7 @@ async fn health(visit: &Visit) -> (Markup, Vec<v1::Group>) {
 
 /// The groups with the oldest backlogs, as the leader knows them, and whether these are all that may be behind.
 async fn with_consumers(visit: &Visit, groups: &[v1::Group]) -> (Vec<v1::Group>, bool) {
-    let mut suspects = Vec::from_iter(groups.iter().filter(|group| problems::may_be_behind(group)));
+    let mut suspects = Vec::from_iter(groups.iter().filter(|group| problems::may_be_behind(visit, group)));
     suspects.sort_by_key(|group| Reverse(group.oldest_unsettled_ms));
     let ask = async |group: &v1::Group| {
         let name = group.definition.as_ref()?.name.clone();

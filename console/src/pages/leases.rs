@@ -40,7 +40,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         section #leases data-refresh {
             p.muted {
                 "A lease lets one node at a time run a relay, serve a named subscriber or do a duty of the cluster. "
-                a href=(links::SUBSCRIBERS) { "Subscribers" } " has their lag."
+                a href=(links::SUBSCRIBERS) { "Subscribers" } " have a page of their own."
             }
             (failure::part(visit, leases, |page| html! {
                 (problems::list(problems::of_relays(&page.leases)))

@@ -163,7 +163,7 @@ fn facts(visit: &Visit, found: v1::GetBoundaryResponse, holds: &[v1::Hold]) -> M
         (quota.bytes_per_second > 0).then(|| format!("{} a second", bytes(quota.bytes_per_second))),
         (quota.stored_bytes > 0).then(|| {
             format!(
-                "{} stored, of which {} are used",
+                "{} stored ({} used)",
                 bytes(quota.stored_bytes),
                 bytes(statistics.quota_bytes.max(statistics.bytes))
             )

@@ -14,7 +14,7 @@ use tidemark_proto::{
 };
 
 use super::quote;
-use crate::links;
+use crate::{links, visit::Visit};
 
 /// A conditional event is late after this time.
 const UNDECIDED_MS_MAX: u64 = 10_000;
@@ -134,13 +134,15 @@ pub(crate) fn of_groups(groups: &[v1::Group]) -> Vec<Problem> {
 }
 
 /// Whether the group is behind, if it has no consumer. Only the leader knows that.
-pub(crate) fn may_be_behind(group: &v1::Group) -> bool {
-    group.oldest_unsettled_ms >= BACKLOG_MS_MAX
-        || group.oldest_unsettled_ms > 0 && group.backlog >= UNATTENDED_EVENTS_MAX
+pub(crate) fn may_be_behind(visit: &Visit, group: &v1::Group) -> bool {
+    // Without READ, the backlog may be the size of the whole boundary.
+    let is_counted = group.backlog_is_exact || visit.may(v1::Right::Read, &group.boundary);
+    let is_long = is_counted && group.oldest_unsettled_ms > 0 && group.backlog >= UNATTENDED_EVENTS_MAX;
+    is_long || group.oldest_unsettled_ms >= BACKLOG_MS_MAX
 }
 
 /// `groups` have their consumers.
-pub(crate) fn of_backlogs(groups: &[v1::Group]) -> Vec<Problem> {
+pub(crate) fn of_backlogs(visit: &Visit, groups: &[v1::Group]) -> Vec<Problem> {
     let one = |group: &v1::Group| {
         let name = &group.definition.as_ref()?.name;
         let at_most = if group.backlog_is_exact { "" } else { "up to " };
@@ -151,7 +153,7 @@ pub(crate) fn of_backlogs(groups: &[v1::Group]) -> Vec<Problem> {
         );
         let age = format!("The oldest has waited for {}. ", duration_ms(group.oldest_unsettled_ms));
         let link = html! { a href=(links::group(&group.boundary, name)) { "See the group" } };
-        if group.consumers.is_empty() && may_be_behind(group) {
+        if group.consumers.is_empty() && may_be_behind(visit, group) {
             let next =
                 html! { (age) "Start its workers, or delete the group if it is no longer needed. " (link) };
             Some(warning(format!("{behind}, and has no consumer."), next))

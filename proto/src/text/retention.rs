@@ -32,6 +32,11 @@ pub fn limits(retention: Retention) -> String {
 
 /// The events that a request lets retention remove, such as `100 events (3.4 KiB), 7 of them undelivered`.
 pub fn removal(preview: &RetentionPreview) -> String {
+    let is_concealed = !preview.is_exact && preview.events > 0 && preview.bytes == 0;
+    if is_concealed {
+        let undelivered = if preview.undelivered > 0 { ", some or all of them undelivered" } else { "" };
+        return format!("a number of events that only a caller with READ is told{undelivered}");
+    }
     let at_least = if preview.is_exact { "" } else { "at least " };
     let undelivered = match preview.undelivered {
         0 => String::new(),
@@ -41,10 +46,11 @@ pub fn removal(preview: &RetentionPreview) -> String {
         0 => String::new(),
         scheduled => format!(" ({} still scheduled)", grouped(scheduled)),
     };
-    // A caller without READ gets no size.
-    let is_size_hidden = preview.events > 0 && preview.bytes == 0;
-    let size = if is_size_hidden { String::new() } else { format!(" ({})", bytes(preview.bytes)) };
-    format!("{at_least}{}{size}{undelivered}{scheduled}", counted(preview.events, "event"))
+    format!(
+        "{at_least}{} ({}){undelivered}{scheduled}",
+        counted(preview.events, "event"),
+        bytes(preview.bytes)
+    )
 }
 
 /// What a boundary does with conditions, unless they see all events that it ever had.

@@ -239,4 +239,12 @@ fn the_alternatives_of_a_union_are_compared_by_their_tags_in_every_mode() {
 fn schemas_with_different_version_numbers_do_not_bind_each_other() {
     let versions = [(json!({"const": 1}), true), (json!({"const": 2}), true)];
     assert_eq!([1, 2].map(|version| objection(&versions, &json!(version))), ["", ""]);
+
+    let mut schemas = Schemas::strict();
+    for (version, sizes) in [(1, json!(["s", "m"])), (2, json!(["s", "m", "l"]))] {
+        let schema = json!({"properties": {"version": {"const": version}, "size": {"enum": sizes}}});
+        schemas.add_binding("T", &schema.to_string(), version).unwrap();
+    }
+    assert!(matches!(schemas.validate("T", "", br#"{"version":2,"size":"l"}"#), Verdict::Fits));
+    assert!(matches!(schemas.validate("T", "", br#"{"size":"l"}"#), Verdict::Misfit(_)));
 }

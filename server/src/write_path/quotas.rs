@@ -13,8 +13,11 @@ use tidemark_raft::{
     Handle,
     environment::{Clock, Environment},
 };
-use tidemark_state_machine::counters::{Counters, counters};
-use tidemark_storage::{BoundaryHash, Db, tables};
+use tidemark_state_machine::{
+    command::AppendRequest,
+    counters::{Counters, counters},
+};
+use tidemark_storage::{BoundaryHash, Db};
 
 use super::{SubmitError, UnstampedCommand, WriteRequest};
 
@@ -116,7 +119,11 @@ impl Quotas {
                 return Err(SubmitError::QueueFull { limit: QUOTA_STORED_BYTES_LIMIT, maximum, actual });
             }
         }
-        allowance.rates.lock().take(events_and_bytes(work), now)
+        match work {
+            WriteRequest::Append(request) => allowance.rates.lock().take(events_and_bytes(request), now),
+            // A repeated import sends its rows again, so under a low rate it would never get further.
+            WriteRequest::Single(_) => Ok(()),
+        }
     }
 
     /// The boundaries that are near their storage quota or over it, the fullest first. It reads from `db`.
@@ -158,22 +165,11 @@ fn boundary_of(work: &WriteRequest) -> Option<BoundaryHash> {
     }
 }
 
-fn events_and_bytes(work: &WriteRequest) -> [u64; 2] {
-    let counts = match work {
-        WriteRequest::Append(request) => {
-            let later_conditions = request.events.iter().flat_map(|event| &event.fire_if);
-            let conditions =
-                request.context.iter().chain(later_conditions).map(|context| context.encoded().len());
-            let events = request.events.iter().map(|event| event.stored.len());
-            [request.events.len(), events.chain(conditions).sum()]
-        }
-        WriteRequest::Single(UnstampedCommand::ImportRows(import)) => {
-            let events = import.rows.iter().filter(|(key, _)| tables::is_event_key(key));
-            [events.count(), import.rows.iter().map(|(_, value)| value.len()).sum()]
-        }
-        WriteRequest::Single(_) => [0, 0],
-    };
-    counts.map(|count| count as u64)
+fn events_and_bytes(request: &AppendRequest) -> [u64; 2] {
+    let later_conditions = request.events.iter().flat_map(|event| &event.fire_if);
+    let conditions = request.context.iter().chain(later_conditions).map(|context| context.encoded().len());
+    let events = request.events.iter().map(|event| event.stored.len());
+    [request.events.len() as u64, events.chain(conditions).sum::<usize>() as u64]
 }
 
 impl Rates {

@@ -169,7 +169,7 @@ fn append(
             let written_id = EventId::new(expired.written.first.prepare_position as u64)?;
             expiry::unlist(state, &key, expired.expires_at_ms, written_id)?;
         }
-        idempotency::record(state, &key, &save, &mut lists.accepted)?;
+        idempotency::record(state, &key, &save, &mut lists.accepted);
     }
     Ok(AppendOutcome::Written(written))
 }

@@ -135,7 +135,7 @@ pub const FEATURE_LEVEL_LARGE_STORES: u32 = tidemark_storage::tables::ZSTD_FEATU
 /// A newly declared schema is binding.
 pub const FEATURE_LEVEL_BINDING_SCHEMAS: u32 = 30;
 
-/// A quota outlives its boundary, and counts all that an append stores.
+/// A quota outlives its boundary, and counts conditions and tracked sources.
 pub const FEATURE_LEVEL_QUOTAS: u32 = 31;
 
 /// The newest feature level that this build can apply.

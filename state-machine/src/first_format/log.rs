@@ -133,7 +133,7 @@ fn append(
             state.overlay.delete(expiry_key(expired_at_ms, key));
         }
         // It is listed by its own row, not with the others of its entry.
-        idempotency::record(state, key, &save, &mut Accepted::default())?;
+        idempotency::record(state, key, &save, &mut Accepted::default());
         state.overlay.put(expiry_key(expires_at_ms, key), Bytes::new());
         let cache = &mut state.cache;
         cache.nothing_expires_before_ms = cache.nothing_expires_before_ms.min(expires_at_ms);

@@ -139,7 +139,7 @@ pub(crate) fn unlist(
             set_removed(state, None);
         }
     }
-    state.count_other(key.boundary, super::COUNTED_BYTES, 0)
+    Ok(())
 }
 
 /// Removes idempotency rows that have expired, oldest first, at most `rows_max`, and lists that are used up.
@@ -170,10 +170,7 @@ pub(crate) fn remove_expired(state: &mut State<'_>, now_ms: u64, rows_max: usize
     if let Some(fault) = fault {
         return Err(fault);
     }
-    for key in &removal.rows {
-        state.overlay.delete(tables::idempotency_key(key));
-        state.count_other(key.boundary, super::COUNTED_BYTES, 0)?;
-    }
+    removal.rows.iter().for_each(|key| state.overlay.delete(tables::idempotency_key(key)));
     removal.lists.iter().for_each(|list| state.overlay.delete(list.key()));
     state.cache.nothing_expires_before_ms = removal.first_left_ms;
     set_removed(state, removal.partly);

@@ -107,9 +107,6 @@ impl RecordedSave {
     }
 }
 
-/// What a key counts against a quota: about its row and its place in a list.
-const COUNTED_BYTES: usize = 128;
-
 /// The row of `key`, whether or not it has expired.
 pub(crate) fn lookup(
     source: &(impl Read + ?Sized),
@@ -134,7 +131,7 @@ pub(crate) fn record(
     key: &IdempotencyKey,
     save: &RecordedSave,
     accepted: &mut expiry::Accepted,
-) -> Result<(), Fault> {
+) {
     let physical = state
         .overlay
         .make(tables::PHYSICAL_KEY_LENGTH, |physical| tables::put_idempotency_key(key, physical));
@@ -142,7 +139,6 @@ pub(crate) fn record(
     state.overlay.put(physical, row);
     state.cache.recent_keys.add(key);
     accepted.add(save.expires_at_ms, *key);
-    state.count_other(key.boundary, 0, COUNTED_BYTES)
 }
 
 #[cfg(test)]

@@ -346,7 +346,7 @@ export type BoundaryStatistics = Message<"tidemark.v1.BoundaryStatistics"> & {
   scheduled: bigint;
 
   /**
-   * What counts against `Quota.stored_bytes`: the events, and the conditions, idempotency keys and tracked sources of their saves.
+   * What counts against `Quota.stored_bytes`: the events, and the conditions and tracked sources of their saves.
    * 0 from a node of an earlier release, where that is `bytes`.
    *
    * @generated from field: uint64 quota_bytes = 7;

@@ -16,11 +16,10 @@ async fn quota_bytes(client: &Client) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn conditions_keys_and_sources_count_until_they_are_removed_and_status_names_a_full_boundary() {
+async fn conditions_and_sources_count_until_they_are_removed_and_status_names_a_full_boundary() {
     let cluster = Cluster::start(3, |_| {}).await;
     let client = cluster.client(0).await;
-    create(&client, v1::BoundaryDefinition { idempotency_retention_ms: 2_000, ..boundary("orders") }).await;
-    create(&client, boundary("other")).await;
+    create(&client, boundary("orders")).await;
     let items = Vec::from_iter((0..200).map(|item| format!("item-{item:030}")));
     let query = v1::Query { text: format!("item in ({})", items.join(",")), ..Default::default() };
     let none = v1::Position { commit_position: -1, prepare_position: -1 };
@@ -38,12 +37,7 @@ async fn conditions_keys_and_sources_count_until_they_are_removed_and_status_nam
     };
     client.save(SaveRequest::from(reservation.clone())).await.unwrap();
     let source_bytes = 1 + 8 + "shop".len() as u64 + 8;
-    wait_until("only the source is left", async || {
-        // Expired keys are removed beside later entries.
-        client.save(SaveRequest::new("other").event(EventToSave::new("T", "{}"))).await.unwrap();
-        quota_bytes(&client).await == source_bytes
-    })
-    .await;
+    wait_until("only the source is left", async || quota_bytes(&client).await == source_bytes).await;
 
     reservation.events[0].ttl_ms = None;
     reservation.tracking = None;
@@ -69,7 +63,7 @@ async fn an_import_counts_against_the_quota_of_its_name() {
             "tidemark boundary create b; for round in 1 2 3 4 5 6 7 8; do {fill} | tidemark append b; done"
         ))
         .await;
-    shell.ok("tidemark export b --to copy; tidemark boundary quota b --stored-bytes 1MiB; tidemark boundary delete b --confirm b").await;
+    shell.ok("tidemark export b --to copy; tidemark boundary quota b --stored-bytes 1MiB --events-per-second 1; tidemark boundary delete b --confirm b").await;
     wait_until("it is gone", async || !shell.run("tidemark boundary show b").await.0).await;
     shell.fails("tidemark import copy", "quota.stored_bytes is 1048576").await;
     shell

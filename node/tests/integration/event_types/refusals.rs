@@ -13,16 +13,20 @@ async fn a_refused_change_of_the_mode_does_not_go_back_to_a_mode_that_it_names()
         if mode == "enforce" {
             shell.ok("tidemark boundary change b --schemas enforce").await;
         }
-        let progress =
-            v1::SchemaModeProgress { until_position: None, previous_mode: Some(SchemaMode::Off.into()) };
+        let progress = v1::SchemaModeProgress {
+            until_position: Some(v1::Position::default()),
+            previous_mode: Some(SchemaMode::Off.into()),
+        };
         let request = v1::SetSchemaModeRequest {
             boundary: "b".into(),
             mode: Some(SchemaMode::Strict.into()),
             progress: Some(progress),
         };
         let mut service = EventTypesClient::connect(format!("http://{}:7400", shell.host)).await.unwrap();
+        let changes = shell.ok("tidemark count tidemark_admin").await;
         assert!(service.set_schema_mode(request).await.unwrap_err().message().contains("ordr"));
         shell.prints("tidemark boundary show b", mode).await;
+        assert_eq!(shell.ok("tidemark count tidemark_admin").await, changes);
     }
 }
 

@@ -2557,7 +2557,7 @@ pub struct BoundaryStatistics {
     /// Number of scheduled events. It may include events that happened a moment ago.
     #[prost(uint64, tag = "6")]
     pub scheduled: u64,
-    /// What counts against `Quota.stored_bytes`: the events, and the conditions, idempotency keys and tracked sources of their saves.
+    /// What counts against `Quota.stored_bytes`: the events, and the conditions and tracked sources of their saves.
     /// 0 from a node of an earlier release, where that is `bytes`.
     #[prost(uint64, tag = "7")]
     pub quota_bytes: u64,

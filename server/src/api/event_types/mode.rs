@@ -54,6 +54,7 @@ impl Api {
         progress.previous_mode =
             progress.previous_mode.filter(|previous| *previous == i32::from(SchemaMode::Strict));
         let mut has_switched = false;
+        let mut is_up_to_head = progress.until_position.is_none();
         loop {
             let (mut boundary, row) = self.changeable_schemas(&request.boundary, deadline).await?;
             // Also if it is strict already: appends went on between the first check and the change.
@@ -74,6 +75,11 @@ impl Api {
                 }
                 if !checked? {
                     return Ok(v1::SetSchemaModeResponse { complete: false, progress: Some(progress) });
+                }
+                if !is_up_to_head && row.mode() != mode {
+                    // The caller's position may be old. The mode changes only after the events since then have passed, too.
+                    (progress.until_position, is_up_to_head) = (None, true);
+                    continue;
                 }
             }
             // An earlier attempt that gave up may still be restoring the previous mode. Writing the mode again makes that change conflict.
