@@ -63,6 +63,9 @@ pub(super) fn id_of(event: &v1::Event) -> Id {
     event.event_id.parse().expect("the workload numbers its events")
 }
 
+/// What is announced to a caller who may not count events: that some are lost.
+pub(super) const ANY_NUMBER: u64 = u64::MAX;
+
 /// The undelivered events that a refusal names, or else its first number.
 fn number_in(refusal: &str) -> u64 {
     let undelivered =
@@ -130,7 +133,9 @@ impl<S: Site> Shop<'_, S> {
         loop {
             match self.ask(user, request(announced.is_some())).await? {
                 Err(ApiError::InvalidRequest { field, why }) if field == "confirm" && announced.is_none() => {
-                    announced = Some(number_in(&why));
+                    let is_concealed =
+                        !user.may_read && (why.contains("at least 1 event") || why.contains("with READ"));
+                    announced = Some(if is_concealed { ANY_NUMBER } else { number_in(&why) });
                 }
                 // An attempt whose response was lost may have deleted it.
                 Ok(_) | Err(ApiError::NotFound { .. }) => return Ok(announced.unwrap_or(0)),

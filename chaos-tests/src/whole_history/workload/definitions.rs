@@ -126,10 +126,9 @@ impl<S: Site> Shop<'_, S> {
         if response.preview.is_some() {
             self.manage(v1::ChangeBoundaryRequest { confirm: true, ..request }).await?;
         }
-        self.commanded(
-            Command::Retain(keep),
-            response.preview.or(response.removes).unwrap_or_default().events,
-        )
-        .await
+        let preview = response.preview.or(response.removes).unwrap_or_default();
+        let is_concealed = !self.manager.may_read && preview.events > 0 && !preview.is_exact;
+        let announced = if is_concealed { super::calls::ANY_NUMBER } else { preview.events };
+        self.commanded(Command::Retain(keep), announced).await
     }
 }

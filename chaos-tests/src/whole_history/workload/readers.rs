@@ -106,10 +106,12 @@ impl<S: Site> Shop<'_, S> {
             6 => {
                 let request =
                     v1::SkipBacklogRequest { boundary: boundary(), name: name(), ..Default::default() };
-                let v1::SkipBacklogResponse { until_position, skipped, .. } =
+                let v1::SkipBacklogResponse { until_position, skipped, is_exact, .. } =
                     self.manage(request.clone()).await?;
                 self.manage(v1::SkipBacklogRequest { until_position, confirm: true, ..request }).await?;
-                (Command::Skip(reader, position(until_position.unwrap_or_default())), skipped)
+                let announced =
+                    if is_exact || self.manager.may_read { skipped } else { super::calls::ANY_NUMBER };
+                (Command::Skip(reader, position(until_position.unwrap_or_default())), announced)
             }
             7 => {
                 let request = v1::RewindGroupRequest {
