@@ -82,13 +82,16 @@ export class Codec {
   }
 
   #validated(data: unknown): object | Promise<object> {
-    const explain = async (error: unknown) => Promise.reject(await withField(error, this.schema, data));
     try {
       const value = validate(this.schema, data);
-      return value instanceof Promise ? value.catch(explain) : value;
+      return value instanceof Promise ? value.catch((error) => this.#rethrow(error, data)) : value;
     } catch (error) {
-      return explain(error);
+      return this.#rethrow(error, data);
     }
+  }
+
+  async #rethrow(error: unknown, data: unknown): Promise<never> {
+    throw await withField(error, this.schema, data);
   }
 
   /** Warns once of each kind of loss, and returns `read`. */

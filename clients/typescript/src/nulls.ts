@@ -24,6 +24,7 @@ interface Parts extends Schema {
 }
 
 const verdicts = new WeakMap<Schema, Verdict>();
+const roots = new WeakMap<Schema, Place>();
 const optionals = new WeakMap<Schema, boolean>();
 
 /**
@@ -31,7 +32,12 @@ const optionals = new WeakMap<Schema, boolean>();
  * 1970, 0, false or "null" of one. Any other null is left to the schema, as are those in parts that it does not expose.
  */
 export function settleNulls(schema: Schema, data: unknown): void {
-  settle([schema], data, []);
+  let root = roots.get(schema);
+  if (!root) {
+    root = new Place([schema]);
+    roots.set(schema, root);
+  }
+  if (Array.isArray(data) || isObject(data)) root.settle(data as Record<string, unknown>, []);
 }
 
 /** The stored name, and then the former ones, of the field at a dotted path of the code. */
@@ -67,18 +73,44 @@ function addNull(described: JsonSchema): void {
   if (isObject(form) && form.type) form.type = [...new Set([form.type, "null"].flat())];
 }
 
-/** `schemas` are those that may describe the object or the array `data`. `path` is changed on the way, and restored. */
-function settle(schemas: Schema[], data: unknown, path: string[]): void {
-  if (schemas.length === 0 || !(Array.isArray(data) || isObject(data))) return;
-  const all = schemas.flatMap(alternativesOf);
-  const shapes = all.length > 1 ? all.filter((shape) => mayDescribe(shape, data)) : all;
-  for (const [key, value] of Object.entries(data)) {
-    if (typeof value !== "object") continue;
-    const inner = shapes.flatMap((shape) => partOf(shape, key, Array.isArray(data)) ?? []);
-    path.push(key);
-    if (value !== null) settle(inner, value, path);
-    else if (isMissing(inner, path, Array.isArray(data))) delete (data as Record<string, unknown>)[key];
-    path.pop();
+/** The schemas that may describe one place in the data. What follows from them is worked out once, because every event may have a null. */
+class Place {
+  readonly #shapes: Schema[];
+  readonly #fields = new Map<string, Place>();
+  #isMissing: boolean | undefined;
+
+  constructor(readonly schemas: Schema[]) {
+    this.#shapes = schemas.flatMap(alternativesOf);
+  }
+
+  /** `data` is an object or an array. `path` is changed on the way, and restored. */
+  settle(data: Record<string, unknown>, path: string[]): void {
+    const shapes = this.#shapes.length > 1 ? this.#shapes.filter((shape) => mayDescribe(shape, data)) : this.#shapes;
+    if (shapes.length === 0) return;
+    const isArray = Array.isArray(data);
+    if (isArray && !data.some((element) => typeof element === "object")) return;
+    for (const key of Object.keys(data)) {
+      const value = data[key];
+      if (typeof value !== "object") continue;
+      const inner = this.#below(shapes, key, isArray);
+      path.push(key);
+      if (value === null) {
+        inner.#isMissing ??= isMissing(inner.schemas, path, isArray);
+        if (inner.#isMissing) delete data[key];
+      } else if (Array.isArray(value) || isObject(value)) inner.settle(value as Record<string, unknown>, path);
+      path.pop();
+    }
+  }
+
+  /** Only the declared fields of a single shape are remembered, since data may have any number of other keys. */
+  #below(shapes: Schema[], key: string, isElement: boolean): Place {
+    const known = isElement ? undefined : this.#fields.get(key);
+    if (known) return known;
+    const place = new Place(shapes.flatMap((shape) => partOf(shape, key, isElement) ?? []));
+    const [only] = this.#shapes;
+    const isDeclared = only && this.#shapes.length === 1 && Object.hasOwn(fieldsOf(only) ?? {}, key);
+    if (isDeclared && !isElement) this.#fields.set(key, place);
+    return place;
   }
 }
 
