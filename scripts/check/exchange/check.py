@@ -12,10 +12,11 @@ from random import Random
 sys.path[:1] = [str(Path(__file__).resolve().parents[1]), str(Path(__file__).resolve().parents[2] / "lib")]
 
 from client_folders import parser_of_languages
+from local_nodes import Nodes, user_environment
+
 from exchange.exchangers import Exchanger
 from exchange.judge import Play, Violation
 from exchange.trials import trials
-from local_nodes import Nodes, user_environment
 
 FAULTS = {
     "cuts-times-silently": ("same", "time"),

@@ -16,10 +16,11 @@ from concurrent.futures import Executor
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from local_nodes import Program
+
 from exchange.exchangers import FIELD, Exchanger
 from exchange.kinds import HALF_AN_EMOJI, TIME_STEPS, WITH_NUL, Value
 from exchange.trials import Trial
-from local_nodes import Program
 
 MATCHES = {"eq": True, "gte": True, "lte": True, "ne": False, "gt": False}
 

@@ -4,7 +4,19 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from random import Random
 
-from exchange.kinds import ALL, DECIMAL, ENUM, INT32, INT64, KINDS, OPTIONAL_STRING, STRING, UUID, Kind, Value
+from exchange.kinds import (
+    ALL,
+    DECIMAL,
+    ENUM,
+    INT32,
+    INT64,
+    KINDS,
+    OPTIONAL_STRING,
+    STRING,
+    UUID,
+    Kind,
+    Value,
+)
 
 
 @dataclass(frozen=True)
