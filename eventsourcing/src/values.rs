@@ -125,7 +125,14 @@ impl<'de> Deserialize<'de> for Timestamp {
 ///
 /// serde stores a plain [`Duration`] as an object, which no other client reads. Compare a field with `with_value`, or with nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
 pub struct Timespan(pub Duration);
+
+impl From<Duration> for Timespan {
+    fn from(duration: Duration) -> Self {
+        Self(duration)
+    }
+}
 
 impl Serialize for Timespan {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -147,7 +154,14 @@ impl<'de> Deserialize<'de> for Timespan {
 
 /// Bytes that are stored as a string of base64, as the other clients store them. serde stores a plain `Vec<u8>` as a list of numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
 pub struct Base64(pub Vec<u8>);
+
+impl From<Vec<u8>> for Base64 {
+    fn from(bytes: Vec<u8>) -> Self {
+        Self(bytes)
+    }
+}
 
 impl Serialize for Base64 {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -85,7 +85,7 @@ impl Notation for Timestamp {
 
 impl Notation for Timespan {
     fn parse(value: &Value) -> Option<Self> {
-        Some(Self(Duration::from_nanos(u64::parse(value)?)))
+        Some(Duration::from_nanos(u64::parse(value)?).into())
     }
 
     fn show(&self) -> Value {
@@ -97,7 +97,7 @@ impl Notation for Base64 {
     fn parse(value: &Value) -> Option<Self> {
         let digits = value.as_str()?;
         let bytes = (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).ok());
-        bytes.collect::<Option<_>>().map(Self)
+        bytes.collect::<Option<Vec<_>>>().map(Self::from)
     }
 
     fn show(&self) -> Value {
