@@ -71,6 +71,9 @@ def passes(options: argparse.Namespace, name: str) -> bool:
 
 
 def main() -> None:
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
+        # Under nohup the commands would ignore it too, and a drill sends it to them. They do not inherit a handler.
+        signal.signal(signal.SIGHUP, lambda *_: None)
     listed = "\n".join(f"{name:10} {drill.__doc__}" for name, drill in DRILLS.items())
     parser = argparse.ArgumentParser(description=__doc__, epilog=listed, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("tidemark", type=Path, help="a binary with both engines and S3")

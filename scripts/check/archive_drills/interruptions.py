@@ -54,9 +54,7 @@ class Command:
         self.process.send_signal(number)
         self.process.send_signal(signal.SIGCONT)
         until(f"{self.site.name} ends", lambda: not self.is_running())
-        # A replay that was paused just before its end may finish before it handles the signal.
-        has_finished = "are intact" in self.log.read_text()
-        assert self.process.returncode != 0 or has_finished
+        assert self.process.returncode != 0
         until(f"the files of {self.site.name} are removed", lambda: not self.files())
 
 
