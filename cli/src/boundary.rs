@@ -9,6 +9,7 @@ use tidemark_proto::{
     ApiError,
     text::{
         event_types::{mode_name, mode_text},
+        quota::used_bytes,
         retention::{conditions, holder, kept, of},
     },
     v1::{Boundary, BoundaryDefinition, BoundaryState, GetBoundaryResponse, Hold, Position, SchemaMode},
@@ -127,7 +128,7 @@ fn show(found: &GetBoundaryResponse, holds: &[Hold], output: Output) -> Result<(
         json["holds"] = holds.iter().map(retention::hold_json).collect();
         if let Some(limits) = &boundary.quota {
             json["quota"] = quota::as_json(limits);
-            json["quota_bytes"] = held.quota_bytes.max(held.bytes).into();
+            json["quota_bytes"] = used_bytes(&held).into();
         }
         return output.json(&json);
     }
@@ -169,7 +170,7 @@ fn show(found: &GetBoundaryResponse, holds: &[Hold], output: Output) -> Result<(
     if let Some(limits) = &boundary.quota {
         row("quota", quota::shown(limits));
         if limits.stored_bytes > 0 {
-            row("quota used", crate::output::bytes(held.quota_bytes.max(held.bytes)));
+            row("quota used", crate::output::bytes(used_bytes(&held)));
         }
     }
     row("incarnation", boundary.incarnation.to_string());

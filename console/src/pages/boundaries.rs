@@ -249,7 +249,7 @@ fn row(
     let is_active = boundary.state() == BoundaryState::Active;
     let link = if is_active { visit.link_to(&name) } else { links::tab(&name, "settings") };
     let quota = v1::QuotaUse {
-        used_bytes: size.map_or(0, |size| size.quota_bytes.max(size.bytes)),
+        used_bytes: size.as_ref().map_or(0, quota::used_bytes),
         allowed_bytes: boundary.quota.unwrap_or_default().stored_bytes,
         ..Default::default()
     };

@@ -9,6 +9,7 @@ use tidemark_proto::{
         erasure,
         figures::{bytes, counted, grouped},
         index::{FieldText, condition_text, fields_text},
+        quota::used_bytes,
         retention,
     },
     v1::{self, BoundaryState, IndexState},
@@ -162,11 +163,7 @@ fn facts(visit: &Visit, found: v1::GetBoundaryResponse, holds: &[v1::Hold]) -> M
             .then(|| format!("{} a second", counted(quota.events_per_second, "event"))),
         (quota.bytes_per_second > 0).then(|| format!("{} a second", bytes(quota.bytes_per_second))),
         (quota.stored_bytes > 0).then(|| {
-            format!(
-                "{} stored ({} used)",
-                bytes(quota.stored_bytes),
-                bytes(statistics.quota_bytes.max(statistics.bytes))
-            )
+            format!("{} stored ({} used)", bytes(quota.stored_bytes), bytes(used_bytes(&statistics)))
         }),
     ];
     let limits = Vec::from_iter(limits.into_iter().flatten()).join(", ");
