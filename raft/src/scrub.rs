@@ -7,6 +7,7 @@ pub(crate) mod in_place;
 
 use std::{sync::Arc, time::Duration};
 
+use tidemark_proto::text::scrub::{FAILED, OVERTAKEN, WAITS_FOR_DISK};
 use tidemark_state_machine::{
     Fault, counters,
     index::orphans::Orphans,
@@ -46,19 +47,19 @@ pub enum ScrubError {
     #[error("waits until deleted boundaries, dropped indexes and expired events are removed")]
     Leftovers,
     /// The disk has no room for a second database.
-    #[error("waits for disk space: a second database needs {0} bytes beyond limits.min_free_bytes")]
+    #[error("{WAITS_FOR_DISK}: a second database needs {0} bytes beyond limits.min_free_bytes")]
     NoRoom(u64),
     /// The disk has no room for the next files.
-    #[error("waits for disk space: rewriting its next files needs {0} free bytes")]
+    #[error("{WAITS_FOR_DISK}: rewriting its next files needs {0} free bytes")]
     NoRoomToRewrite(u64),
     /// A snapshot has arrived, or the disk is nearly full.
     #[error("was interrupted by a snapshot or by a lack of disk space, and begins again")]
     Interrupted,
     /// The copy lacks too many writes.
-    #[error("could not keep up with the appends, and begins again")]
+    #[error("{OVERTAKEN} with the appends, and begins again")]
     Overtaken,
     /// A database cannot be read or written.
-    #[error("failed, and tries again: {0}")]
+    #[error("{FAILED}, and tries again: {0}")]
     Database(#[from] Fault),
     /// The log has ended.
     #[error("failed: {0}")]

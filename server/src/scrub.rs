@@ -11,7 +11,7 @@ use std::{
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use parking_lot::Mutex;
-use tidemark_proto::{ApiError, peer};
+use tidemark_proto::{ApiError, peer, text::scrub::KEEPS_LOG};
 use tidemark_raft::{
     Handle, Leadership, MemberStatus,
     environment::{Environment, Executor},
@@ -39,9 +39,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Begins the activity of a member that has had its turn, and waits for another one. The leader relies on it.
-const KEEPS_LOG: &str = "keeps its old log";
 
 /// The other members that respond, with their ids.
 pub(crate) async fn describe_others(
