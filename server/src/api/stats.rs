@@ -5,7 +5,7 @@ use tidemark_proto::{ApiError, Retry, v1};
 use tidemark_raft::environment::Clock;
 use tokio::time::Instant;
 
-use super::cluster::activity::{LastHour, RecentEvents};
+use super::cluster::activity::RecentSaves;
 use crate::telemetry::durations::{Label, seconds};
 
 /// Counts since the node started.
@@ -17,8 +17,7 @@ pub(crate) struct ApiStats {
     pub(crate) events: Counter,
     /// From the request to the answer, whatever it is.
     pub(crate) save_seconds: Histogram,
-    pub(super) last_hour: LastHour,
-    pub(super) recent_events: RecentEvents,
+    pub(super) recent_saves: RecentSaves,
 }
 
 const SAVE_RESULTS: [&str; 6] = ["written", "repeated", "conflict", "rejected", "unavailable", "unknown"];
@@ -29,8 +28,7 @@ impl Default for ApiStats {
             saves: Family::default(),
             events: Counter::default(),
             save_seconds: seconds(),
-            last_hour: LastHour::default(),
-            recent_events: RecentEvents::default(),
+            recent_saves: RecentSaves::default(),
         };
         // Prometheus needs a zero before the first save to compute a rate.
         for result in SAVE_RESULTS {
@@ -43,7 +41,7 @@ impl Default for ApiStats {
 impl ApiStats {
     /// Counts a save that has arrived at `began`, when it ends in whichever way.
     pub(super) fn begin_save<'a>(&'a self, began: Instant, clock: &'a dyn Clock) -> OpenSave<'a> {
-        OpenSave { stats: self, clock, began, result: "unknown" }
+        OpenSave { stats: self, clock, began, result: "unknown", written: None }
     }
 }
 
@@ -53,19 +51,21 @@ pub(super) struct OpenSave<'a> {
     clock: &'a dyn Clock,
     began: Instant,
     result: &'static str,
+    /// The boundary, and the number of events.
+    written: Option<(&'a str, u64)>,
 }
 
-impl OpenSave<'_> {
+impl<'a> OpenSave<'a> {
     pub(super) fn finish(
         mut self,
-        boundary: &str,
+        boundary: &'a str,
         events: usize,
         answer: &Result<v1::WriteResult, ApiError>,
     ) {
         self.result = save_result(answer);
         if self.result == "written" {
             self.stats.events.inc_by(events as u64);
-            self.stats.recent_events.count(boundary, events as u64, self.clock.wall_ms());
+            self.written = Some((boundary, events as u64));
         }
     }
 }
@@ -75,7 +75,7 @@ impl Drop for OpenSave<'_> {
         let took = self.began.elapsed();
         self.stats.saves.get_or_create(&[("result", self.result)]).inc();
         self.stats.save_seconds.observe(took.as_secs_f64());
-        self.stats.last_hour.count(self.result, took, self.clock.wall_ms());
+        self.stats.recent_saves.count(self.result, self.written, took, self.clock.wall_ms());
     }
 }
 

@@ -1,6 +1,6 @@
 //! How often something has happened in the last minute, for pages that need no Prometheus.
 
-const MINUTE_MS: u64 = 60_000;
+pub(crate) const MINUTE_MS: u64 = 60_000;
 
 /// Keeps only the counts of this minute and of the one before.
 #[derive(Clone, Copy, Debug, Default)]

@@ -14,44 +14,70 @@ use tidemark_state_machine::access::grant::BOUNDARY_RIGHTS;
 use tokio::time::Instant;
 
 use super::DESCRIBE_TIMEOUT;
-use crate::{access::restricted_caller, api::Api, telemetry::recent_count::RecentCount};
+use crate::{
+    access::restricted_caller,
+    api::Api,
+    telemetry::recent_count::{MINUTE_MS, RecentCount},
+};
 
 const MINUTES: u64 = 60;
-const MINUTE_MS: u64 = 60_000;
 const BUCKETS_PER_DOUBLING: f64 = 4.0;
 const BOUNDARIES_MAX: usize = 10_000;
 
 /// Reads what only the whole node knows.
 pub(crate) type Usage = Box<dyn Fn() -> v1::MemberUsage + Send + Sync>;
 
+/// The recent saves of this node. One lock covers both counts, because every save takes it.
+#[derive(Debug, Default)]
+pub(in crate::api) struct RecentSaves(Mutex<(LastHour, RecentEvents)>);
+
+impl RecentSaves {
+    /// `written` has the boundary and the number of events, if the save has stored any.
+    pub(in crate::api) fn count(
+        &self,
+        result: &str,
+        written: Option<(&str, u64)>,
+        took: Duration,
+        now_ms: u64,
+    ) {
+        let (last_hour, recent_events) = &mut *self.0.lock();
+        last_hour.count(result, took, now_ms);
+        if let Some((boundary, events)) = written {
+            recent_events.count(boundary, events, now_ms);
+        }
+    }
+
+    fn list(&self, now_ms: u64) -> (Vec<peer::ActivityMinute>, Vec<v1::BoundaryActivity>) {
+        let (last_hour, recent_events) = &*self.0.lock();
+        (last_hour.0.clone(), recent_events.list(now_ms))
+    }
+}
+
 /// The events that this node has saved recently, by boundary.
 #[derive(Debug, Default)]
-pub(in crate::api) struct RecentEvents(Mutex<Boundaries>);
-
-#[derive(Debug, Default)]
-struct Boundaries {
+struct RecentEvents {
     counts: BTreeMap<String, RecentCount>,
     /// When the idle ones were last removed.
     tidied_in_minute: u64,
 }
 
 impl RecentEvents {
-    pub(in crate::api) fn count(&self, boundary: &str, events: u64, now_ms: u64) {
-        let Boundaries { counts, tidied_in_minute } = &mut *self.0.lock();
-        if let Some(known) = counts.get_mut(boundary) {
+    fn count(&mut self, boundary: &str, events: u64, now_ms: u64) {
+        if let Some(known) = self.counts.get_mut(boundary) {
             return known.add(events, now_ms);
         }
-        if std::mem::replace(tidied_in_minute, now_ms / MINUTE_MS) != now_ms / MINUTE_MS {
-            counts.retain(|_, count| count.in_last_minute(now_ms) > 0);
+        let minute = now_ms / MINUTE_MS;
+        if self.tidied_in_minute != minute {
+            self.tidied_in_minute = minute;
+            self.counts.retain(|_, count| count.in_last_minute(now_ms) > 0);
         }
-        if counts.len() < BOUNDARIES_MAX {
-            counts.entry(boundary.to_owned()).or_default().add(events, now_ms);
+        if self.counts.len() < BOUNDARIES_MAX {
+            self.counts.entry(boundary.to_owned()).or_default().add(events, now_ms);
         }
     }
 
     fn list(&self, now_ms: u64) -> Vec<v1::BoundaryActivity> {
-        let boundaries = self.0.lock();
-        let all = boundaries.counts.iter().map(|(boundary, count)| v1::BoundaryActivity {
+        let all = self.counts.iter().map(|(boundary, count)| v1::BoundaryActivity {
             boundary: boundary.clone(),
             events_per_minute: count.in_last_minute(now_ms),
         });
@@ -61,19 +87,19 @@ impl RecentEvents {
 
 /// Each minute replaces the one an hour before it.
 #[derive(Debug)]
-pub(in crate::api) struct LastHour(Mutex<Vec<peer::ActivityMinute>>);
+struct LastHour(Vec<peer::ActivityMinute>);
 
 impl Default for LastHour {
     fn default() -> Self {
-        Self(Mutex::new(vec![peer::ActivityMinute::default(); MINUTES as usize]))
+        Self(vec![peer::ActivityMinute::default(); MINUTES as usize])
     }
 }
 
 impl LastHour {
-    pub(in crate::api) fn count(&self, result: &str, took: Duration, now_ms: u64) {
+    fn count(&mut self, result: &str, took: Duration, now_ms: u64) {
         let bucket = ((took.as_secs_f64() * 1e6).log2() * BUCKETS_PER_DOUBLING).ceil() as usize;
-        let (minute, mut minutes) = (now_ms / MINUTE_MS, self.0.lock());
-        let counts = &mut minutes[(minute % MINUTES) as usize];
+        let minute = now_ms / MINUTE_MS;
+        let counts = &mut self.0[(minute % MINUTES) as usize];
         if counts.minute != minute {
             *counts = peer::ActivityMinute { minute, ..Default::default() };
         }
@@ -92,8 +118,9 @@ impl Api {
 
     pub(super) fn activity_here(&self) -> peer::Activity {
         let node_id = self.raft.identity().node_id;
+        let (minutes, boundaries) = self.stats.recent_saves.list(self.environment.clock.wall_ms());
         let present = v1::GetActivityResponse {
-            boundaries: self.stats.recent_events.list(self.environment.clock.wall_ms()),
+            boundaries,
             members: self
                 .usage
                 .get()
@@ -102,10 +129,7 @@ impl Api {
                 .collect(),
             ..Default::default()
         };
-        peer::Activity {
-            minutes: self.stats.last_hour.0.lock().clone(),
-            present: present.encode_to_vec().into(),
-        }
+        peer::Activity { minutes, present: present.encode_to_vec().into() }
     }
 
     pub(in crate::api) async fn activity(
@@ -182,7 +206,9 @@ mod tests {
 
     #[test]
     fn members_add_up_by_minute_and_older_hours_do_not_count() {
-        let (one, other, ms) = (LastHour::default(), LastHour::default(), Duration::from_millis);
+        let mut one = LastHour::default();
+        let mut other = LastHour::default();
+        let ms = Duration::from_millis;
         one.count("written", ms(1), 39 * MINUTE_MS);
         one.count("written", ms(1), 40 * MINUTE_MS);
         one.count("unknown", Duration::ZERO, 41 * MINUTE_MS);
@@ -190,7 +216,7 @@ mod tests {
         other.count("conflict", ms(30), 100 * MINUTE_MS);
         other.count("written", ms(9_000), 101 * MINUTE_MS - 1);
 
-        let hour = merge(&[one.0.into_inner(), other.0.into_inner()].concat(), 100 * MINUTE_MS);
+        let hour = merge(&[one.0, other.0].concat(), 100 * MINUTE_MS);
         let figures =
             Vec::from_iter(hour.iter().map(|minute| (minute.saves, minute.conflicts, minute.latency_p99_us)));
         assert_eq!(hour[0].start_ms, 41 * MINUTE_MS);
