@@ -62,10 +62,10 @@ pub enum ScrubError {
     #[error("{FAILED}, and tries again: {0}")]
     Database(#[from] Fault),
     /// The log has ended.
-    #[error("failed: {0}")]
+    #[error("{FAILED}: {0}")]
     Log(#[from] Arc<crate::log::Error>),
     /// The directory of the databases cannot be written.
-    #[error("failed: {0}")]
+    #[error("{FAILED}: {0}")]
     Directory(#[from] StartError),
 }
 
