@@ -1,7 +1,5 @@
 //! Recognises bounds that stand for one time. Python and TypeScript compare a time so, to find its finer spellings too (ADR 071).
 
-use time::{OffsetDateTime, format_description::well_known::Rfc3339};
-
 use super::spans::is_prefix;
 use crate::query::{Comparison, Tag};
 
@@ -19,11 +17,18 @@ pub(super) fn is_one_moment(bounds: &[&Tag]) -> bool {
     has_prefix || range.is_some_and(|(first, last)| last - first <= 1)
 }
 
-/// The time with which `text` begins, since the Unix epoch.
-fn milliseconds(text: &str) -> Option<i128> {
+/// The time with which `text` begins, counted from some day long ago.
+fn milliseconds(text: &str) -> Option<i64> {
     let time = text.get(..MILLISECOND_LENGTH).filter(|time| time.as_bytes()[10] == b'T')?;
-    let parsed = OffsetDateTime::parse(&format!("{time}Z"), &Rfc3339).ok()?;
-    Some(parsed.unix_timestamp_nanos() / 1_000_000)
+    let parts = time.split(['-', 'T', ':', '.']).map(|part| part.parse::<u16>().ok().map(i64::from));
+    let [year, month, day, hour, minute, second, millisecond] = parts.collect::<Option<Vec<_>>>()?[..] else {
+        return None;
+    };
+    // In a year that begins with March, the leap day comes last.
+    let year = year - i64::from(month <= 2);
+    let month = (month + 9) % 12;
+    let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
+    Some((((days * 24 + hour) * 60 + minute) * 60 + second) * 1_000 + millisecond)
 }
 
 #[cfg(test)]
