@@ -28,8 +28,8 @@ const UPDATES_PER_SECOND: u64 = 30_000;
 /// One in this number of contending saves is in conflict.
 const CONFLICT_EVERY: u64 = 10;
 
-/// The accounts that decisions choose among. They are those of a history of ten million events.
-const DECIDED: History = History { accounts: 1_000_000 };
+/// Decisions choose among this many turns, whatever the history, so that they meet as many conflicts in every store.
+const DECIDED_TURNS: u64 = 1_000_000;
 
 /// Makes the clients ready: writes what they will read, or reads what they will observe.
 pub async fn prepare(client: &Client, load: &Load) -> Result<Vec<Caller>, Error> {
@@ -189,7 +189,8 @@ impl Caller {
     }
 
     async fn decide(&self, client: &Client) -> Result<Answer, Error> {
-        let account = DECIDED.account(&self.load.boundaries, skewed(rand::random()));
+        let turn = skewed(rand::random());
+        let account = decided_among(self.load.history).account(&self.load.boundaries, turn);
         let events = || Decision::events((0..self.load.batch).map(|_| self.event(&account.name)));
         let decide = client.decide(account.boundary, Facts::latest(tag("account").eq(account.name.clone())));
         match decide.optimistic(self.load.is_optimistic).run(|_| Ok::<_, Infallible>(events())).await {
@@ -208,9 +209,14 @@ impl Caller {
     }
 }
 
-/// A power law over the accounts: the first gets 1 % of the decisions, and the first thousand 10 %.
+/// In a history each decision finds an event. If it has fewer accounts than there are turns, each has several turns.
+fn decided_among(filled: History) -> History {
+    if filled.accounts == 0 { History { accounts: DECIDED_TURNS } } else { filled }
+}
+
+/// A power law over the turns: the first gets 1 % of the decisions, and the first thousand 10 %.
 fn skewed(uniform: f64) -> u64 {
-    (uniform.powi(3) * DECIDED.accounts as f64) as u64
+    (uniform.powi(3) * DECIDED_TURNS as f64) as u64
 }
 
 fn account_name(client: usize, number: u64) -> String {
@@ -245,7 +251,13 @@ mod tests {
     fn a_few_accounts_get_many_decisions() {
         let chosen = Vec::from_iter((0..1000).map(|step| skewed((f64::from(step) + 0.5) / 1000.0)));
         let below = |rank| chosen.iter().filter(|chosen| **chosen < rank).count();
-        assert_eq!([below(1), below(1000), below(DECIDED.accounts)], [10, 100, 1000]);
+        assert_eq!([below(1), below(1000), below(DECIDED_TURNS)], [10, 100, 1000]);
+    }
+
+    #[test]
+    fn decisions_take_the_filled_accounts_if_there_are_any() {
+        assert_eq!(decided_among(History { accounts: 10_000 }).accounts, 10_000);
+        assert_eq!(decided_among(History::default()).accounts, 1_000_000);
     }
 
     #[test]

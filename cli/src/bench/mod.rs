@@ -54,8 +54,9 @@ pub struct BenchArgs {
     /// that no event has their value of that field. contended: the same, and every tenth is in conflict. update:
     /// indexed appends that are conditional on the latest of an account's ten old events. unindexed: conditional appends without the
     /// index. order: conditional appends of a shop's orders, each with about 350 bytes and several UUIDs.
-    /// decide: reads the latest event of one of a million accounts and appends on it, again after a conflict; a few
-    /// accounts are chosen often. read: linearizable reads of an account's ten events through an index.
+    /// decide: reads the latest event of an account and appends on it, again after a conflict; a few
+    /// of the accounts are chosen often. They are those of --fill, or else a million new ones.
+    /// read: linearizable reads of an account's ten events through an index.
     /// read-at-least: the same reads from the node's local state.
     #[arg(long, value_enum, default_value_t)]
     work: WorkName,
@@ -68,7 +69,7 @@ pub struct BenchArgs {
     /// Events per append, 256 bytes of data each.
     #[arg(long, default_value = "1", value_name = "EVENTS")]
     batch: NonZeroUsize,
-    /// Events that the boundary has before the run, in steps of 100,000: ten for each account. Updates and reads choose
+    /// Events that the boundary has before the run, in steps of 100,000: ten for each account. Updates, decisions and reads choose
     /// among those accounts. Their data are random, so compression gains little. What an earlier run has filled counts [default: 100000 for update, otherwise 0].
     #[arg(long, value_name = "EVENTS")]
     fill: Option<u64>,
