@@ -15,6 +15,25 @@ def cpu_seconds(pids: Sequence[int]) -> float:
     return sum(int(own[11]) + int(own[12]) for own in fields) / os.sysconf("SC_CLK_TCK")
 
 
+def _io_count(pids: Sequence[int], name: str) -> int:
+    lines = (line.split(": ") for pid in pids for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+    return sum(int(count) for own_name, count in lines if own_name == name)
+
+
+def file_reads(pids: Sequence[int]) -> int:
+    """Calls that read, also from the page cache. Those that receive from sockets are not among them."""
+    return _io_count(pids, "syscr")
+
+
+def disk_read_bytes(pids: Sequence[int]) -> int:
+    """What the page cache did not have."""
+    return _io_count(pids, "read_bytes")
+
+
+def maps_files_of(pid: int, directory: Path) -> bool:
+    return f" {directory}/" in Path(f"/proc/{pid}/maps").read_text()
+
+
 def memory_mib(pid: int) -> float:
     """Resident memory, without the pages of files."""
     lines = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())

@@ -13,7 +13,7 @@ from pathlib import Path
 from statistics import mean, median
 from typing import Any, Self
 
-from usage import cpu_seconds
+from usage import cpu_seconds, disk_read_bytes, file_reads
 
 SAMPLE_SECONDS = 0.05
 
@@ -26,14 +26,14 @@ class Settings:
     runs: int
     seconds: int
 
-    def load(self, work: str, clients: int, batch: int = 1) -> list[str]:
+    def load(self, work: str, clients: int, batch: int = 1, warm_up: int = 1) -> list[str]:
         """The flags that both load generators take."""
         return [
             f"--work={work}",
             f"--clients={clients}",
             *([f"--batch={batch}"] if batch > 1 else []),
             f"--seconds={self.seconds}",
-            "--warm-up=1",
+            f"--warm-up={warm_up}",
         ]
 
 
@@ -48,6 +48,10 @@ class Run:
     cpu_us: float
     """Of the servers and the generator together, for each request."""
     server_cpu_us: float
+    client_cpu_us: float
+    file_reads: float
+    """Of the servers, for each request."""
+    disk_read_bytes: float
     fsync_ms: float | None
 
 
@@ -55,8 +59,8 @@ def observe(generator: subprocess.Popen[bytes], servers: Sequence[int]) -> Run:
     """Waits for a generator that prints the JSON of `tidemark bench`."""
     moments, used = [], []
     while generator.poll() is None:
-        with suppress(FileNotFoundError, ProcessLookupError):
-            used.append((cpu_seconds([generator.pid]), cpu_seconds(servers)))
+        with suppress(FileNotFoundError, ProcessLookupError, PermissionError):
+            used.append((cpu_seconds([generator.pid]), cpu_seconds(servers), file_reads(servers), disk_read_bytes(servers)))
             moments.append(time.time())
         time.sleep(SAMPLE_SECONDS)
     printed = generator.communicate()[0]
@@ -69,9 +73,19 @@ def observe(generator: subprocess.Popen[bytes], servers: Sequence[int]) -> Run:
     last = bisect(moments, report["began_unix_seconds"] + report["seconds"]) - 1
     requests = report["operations"] / report["seconds"]
     sampled = requests * (moments[last] - moments[first])
-    client, server = ((end - start) * 1e6 / sampled for start, end in zip(used[first], used[last], strict=True))
-    latencies = report["p50_ms"], report["p99_ms"]
-    return Run(report["events_per_second"], requests, *latencies, client + server, server, report.get("fsync_p50_ms"))
+    client, server, reads, from_disk = ((end - start) / sampled for start, end in zip(used[first], used[last], strict=True))
+    return Run(
+        per_second=report["events_per_second"],
+        requests_per_second=requests,
+        p50_ms=report["p50_ms"],
+        p99_ms=report["p99_ms"],
+        cpu_us=(client + server) * 1e6,
+        server_cpu_us=server * 1e6,
+        client_cpu_us=client * 1e6,
+        file_reads=reads,
+        disk_read_bytes=from_disk,
+        fsync_ms=report.get("fsync_p50_ms"),
+    )
 
 
 class Runs:

@@ -5,7 +5,8 @@ import time
 from contextlib import ExitStack
 from statistics import median
 
-from usage import disk_bytes, memory_mib
+from local_nodes import stop
+from usage import MIB, descriptors, disk_bytes, memory_mib, wait_until_quiet
 
 from .cluster import Cluster
 from .figures import Runs, Settings, event_count, print_table, progress
@@ -16,6 +17,18 @@ WORKS = {"decide": "decisions", "conditional": "conditional appends", "update": 
 RENEWED_UP_TO = 10**6
 """A turn would multiply the events of a smaller node, so each turn gets a new one."""
 
+BLOCK_CACHE_MIB = 1024
+"""Of RocksDB. The default would depend on the machine."""
+CACHES_MIB = BLOCK_CACHE_MIB + 3 * 64
+"""With the two memtables and the cache of the log."""
+BYTES_PER_OPEN_FILE = 40_000
+
+COSTS = {
+    "server µs": ("server_cpu_us", ",.0f"),
+    "file reads": ("file_reads", ".2f"),
+    "bytes from disk": ("disk_read_bytes", ",.0f"),
+}
+
 
 class Node:
     def __init__(self, settings: Settings, events: int, boundaries: int) -> None:
@@ -25,23 +38,36 @@ class Node:
         self.held = ExitStack()
         self.bytes_per_event = 0.0
         self.memory_mib: list[float] = []
+        self.open_files: list[int] = []
         self.start_seconds: list[float] = []
 
     def filled(self) -> Cluster:
         if self.cluster is None or self.events <= RENEWED_UP_TO:
             self.held.close()
             self.cluster = self.held.enter_context(Cluster(self.settings, 1))
+            if self.settings.engine == "rocksdb":
+                self.cluster.flags.append(f"--storage-block-cache-bytes={BLOCK_CACHE_MIB}MiB")
             self.cluster.start()
             self.cluster.fill(self.events, *self.flags)
             self.bytes_per_event = disk_bytes(self.cluster.directory) / self.events
         return self.cluster
 
-    def turn(self, runs: Runs) -> None:
+    def restarted(self) -> Cluster:
+        """Whatever its size, its events are then in files, and its caches are empty."""
         cluster = self.filled()
+        stop(cluster.nodes.values())
+        cluster.start()
+        wait_until_quiet(cluster.pids())
+        return cluster
+
+    def turn(self, runs: Runs) -> None:
+        cluster = self.restarted()
         for work in WORKS:
             load = [*self.settings.load(work, CLIENTS), f"--fill={self.events}", *self.flags]
             runs.add((self.events, self.boundaries, work), cluster.run(*load))
-        self.memory_mib.append(memory_mib(cluster.pids()[0]))
+        [pid] = cluster.pids()
+        self.memory_mib.append(memory_mib(pid))
+        self.open_files.append(descriptors(pid))
         saving = cluster.start_load("--work=indexed", *self.flags)
         time.sleep(1)
         cluster.kill()
@@ -57,8 +83,18 @@ class Node:
         for work in WORKS:
             cell, base = (self.events, self.boundaries, work), (first.events, first.boundaries, work)
             rates.append(runs.ratio(cell, base))
-        used = [f"{max(self.memory_mib):,.0f}", f"{self.bytes_per_event:,.0f}", f"{median(self.start_seconds):.1f}"]
+        memory = [f"{max(self.memory_mib):,.0f}", self.memory_target()]
+        used = [*memory, f"{self.bytes_per_event:,.0f}", f"{median(self.start_seconds):.1f}"]
         return [f"{self.events:,}", f"{self.boundaries:,}", *rates, *used]
+
+    def memory_target(self) -> str:
+        files_mib = max(self.open_files) * BYTES_PER_OPEN_FILE / MIB
+        return f"{CACHES_MIB + files_mib:,.0f}" if self.settings.engine == "rocksdb" else "–"
+
+    def cost_line(self, work: str, runs: Runs) -> list[str]:
+        cell = self.events, self.boundaries, work
+        costs = [format(runs.median(cell, figure), form) for figure, form in COSTS.values()]
+        return [WORKS[work], f"{self.events:,}", f"{self.boundaries:,}", runs.shown(cell), *costs]
 
 
 def size(text: str) -> tuple[int, int]:
@@ -82,6 +118,8 @@ def measure(settings: Settings, options: argparse.Namespace) -> None:
         for _ in range(settings.runs):
             for node in nodes:
                 node.turn(runs)
-    head = ["events", "boundaries", *WORKS.values(), "memory, MiB", "disk, bytes per event", "start after a kill, s"]
-    print_table(head, (node.line(nodes[0], runs) for node in nodes))
+    used = ["memory, MiB", "its target, MiB", "disk, bytes per event", "start after a kill, s"]
+    print_table(["events", "boundaries", *WORKS.values(), *used], (node.line(nodes[0], runs) for node in nodes))
+    head = ["for each of the", "events", "boundaries", "per second", *COSTS]
+    print_table(head, (node.cost_line(work, runs) for work in WORKS for node in nodes))
     print(runs.fsync())

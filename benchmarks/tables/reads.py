@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from local_nodes import stop
-from usage import cpu_seconds
+from usage import cpu_seconds, file_reads
 
 from .builds import Build, build
 from .cluster import Cluster
@@ -45,9 +45,9 @@ class Node:
 
     def cost(self, work: Callable[[], int]) -> Cost:
         [pid] = self.cluster.pids()
-        used, reads = cpu_seconds([pid]), read_calls(pid)
+        used, reads = cpu_seconds([pid]), file_reads([pid])
         count = work()
-        return Cost((cpu_seconds([pid]) - used) * 1e6 / count, (read_calls(pid) - reads) / count)
+        return Cost((cpu_seconds([pid]) - used) * 1e6 / count, (file_reads([pid]) - reads) / count)
 
     def read(self, seconds: int, *flags: str) -> int:
         load = self.cluster.start_load("--work=read", f"--fill={self.events}", "--warm-up=0", f"--seconds={seconds}", *flags)
@@ -86,11 +86,6 @@ CASES: dict[str, Callable[[Node], Cost]] = {
     "one event of a replay": lambda node: node.replay(),
     "one event of a replay by type": lambda node: node.replay("@type=BenchHistory"),
 }
-
-
-def read_calls(pid: int) -> int:
-    """Those of sockets are not among them."""
-    return int(Path(f"/proc/{pid}/io").read_text().split()[5])
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
