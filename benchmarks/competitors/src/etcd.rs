@@ -22,7 +22,7 @@ impl Store for Etcd {
         Ok(())
     }
 
-    async fn decide(&self, Event { account, data }: Event) -> Result<bool> {
+    async fn decide(&self, Event { account, data, .. }: Event) -> Result<bool> {
         let mut client = self.0.clone();
         let revision =
             client.get(account.as_str(), None).await?.kvs().first().map_or(0, KeyValue::mod_revision);

@@ -2,6 +2,8 @@
 //! `benchmarks/measure.py peers` starts the servers and runs it.
 
 mod etcd;
+mod event;
+mod history;
 mod load;
 mod nats;
 mod tephra;
@@ -9,16 +11,14 @@ mod umadb;
 
 use anyhow::{Result, bail};
 use clap::{Parser, ValueEnum};
+use event::Event;
 
 /// The allocator of `tidemark bench`, so that the generators cost alike.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// One event, of the account with this name.
-struct Event {
-    account: String,
-    data: Vec<u8>,
-}
+/// A read asks for at most this many events, as that of `tidemark bench` does.
+const READ_LIMIT: u32 = 100;
 
 /// A connection to a store.
 trait Store: Sized + Send + Sync + 'static {
@@ -30,7 +30,7 @@ trait Store: Sized + Send + Sync + 'static {
     /// Reads the latest event of the account, and appends only if it still is the latest. Tells whether it was.
     fn decide(&self, event: Event) -> impl Future<Output = Result<bool>> + Send;
 
-    /// Reads the events of an account, and counts them.
+    /// Reads the events of an account, up to [`READ_LIMIT`]. Decodes them, and counts them.
     fn read(&self, _account: String) -> impl Future<Output = Result<usize>> + Send {
         async { bail!("this store has no queries by content") }
     }

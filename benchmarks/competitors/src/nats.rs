@@ -73,7 +73,7 @@ impl Store for Nats {
         Ok(())
     }
 
-    async fn decide(&self, Event { account, data }: Event) -> Result<bool> {
+    async fn decide(&self, Event { account, data, .. }: Event) -> Result<bool> {
         let subject = format!("{SUBJECT}.{account}");
         let latest = match self.stream.get_last_raw_message_by_subject(&subject).await {
             Ok(message) => message.sequence,

@@ -5,7 +5,7 @@ use tephra_client::{
     AppendCondition, AsyncClient, ClientError, ErrorCode, Position, Query, QueryItem, Tag, Tags,
 };
 
-use crate::{Event, Store};
+use crate::{Event, READ_LIMIT, Store};
 
 pub struct Tephra(AsyncClient);
 
@@ -20,20 +20,20 @@ impl Store for Tephra {
 
     async fn append(&self, events: Vec<Event>, if_new: bool) -> Result<()> {
         let (mut items, mut appended) = (Vec::new(), Vec::new());
-        for Event { account, data } in events {
+        for Event { kind, account, data } in events {
             if if_new {
                 items.push(tagged(&account)?);
             }
-            appended.push(tephra_client::Event::new("BenchEvent", [account], data)?);
+            appended.push(tephra_client::Event::new(kind, [account], data)?);
         }
         self.0.append(appended, if_new.then(|| AppendCondition::new(Query::items(items)))).await?;
         Ok(())
     }
 
-    async fn decide(&self, Event { account, data }: Event) -> Result<bool> {
+    async fn decide(&self, Event { kind, account, data }: Event) -> Result<bool> {
         let query = Query::item(tagged(&account)?);
         let (_, read_up_to) = self.0.read_all_back(query.clone(), Position::MAX, Some(1)).await?;
-        let event = tephra_client::Event::new("BenchEvent", [account], data)?;
+        let event = tephra_client::Event::new(kind, [account], data)?;
         match self.0.append(vec![event], Some(AppendCondition::new(query).after(read_up_to))).await {
             Ok(_) => Ok(true),
             Err(ClientError::Server { code: ErrorCode::Conflict, .. }) => Ok(false),
@@ -42,7 +42,8 @@ impl Store for Tephra {
     }
 
     async fn read(&self, account: String) -> Result<usize> {
-        let (events, _) = self.0.read_all(Query::item(tagged(&account)?), Position::ZERO, None).await?;
+        let query = Query::item(tagged(&account)?);
+        let (events, _) = self.0.read_all(query, Position::ZERO, Some(READ_LIMIT.into())).await?;
         Ok(events.len())
     }
 }

@@ -4,7 +4,7 @@ use anyhow::Result;
 use umadb_client::{AsyncUmaDbClient, UmaDbClient};
 use umadb_dcb::{DcbAppendCondition, DcbError, DcbEvent, DcbEventStoreAsync, DcbQuery, DcbQueryItem};
 
-use crate::{Event, Store};
+use crate::{Event, READ_LIMIT, Store};
 
 pub struct UmaDb(AsyncUmaDbClient);
 
@@ -13,8 +13,8 @@ fn any_of(accounts: impl IntoIterator<Item = String>) -> DcbQuery {
     DcbQuery { items: items.collect() }
 }
 
-fn tagged(Event { account, data }: Event) -> DcbEvent {
-    DcbEvent { event_type: "BenchEvent".to_owned(), tags: vec![account], data, ..DcbEvent::default() }
+fn tagged(Event { kind, account, data }: Event) -> DcbEvent {
+    DcbEvent { event_type: kind.to_owned(), tags: vec![account], data, ..DcbEvent::default() }
 }
 
 impl Store for UmaDb {
@@ -42,7 +42,8 @@ impl Store for UmaDb {
     }
 
     async fn read(&self, account: String) -> Result<usize> {
-        let (events, _) = self.0.read_with_head(Some(any_of([account])), None, false, None).await?;
+        let (events, _) =
+            self.0.read_with_head(Some(any_of([account])), None, false, Some(READ_LIMIT)).await?;
         Ok(events.len())
     }
 }
