@@ -21,10 +21,10 @@ import pages
 from client_folders import TARGET
 from tables.figures import Settings, progress
 
-ALL = ["peers", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
+ALL = ["peers", "large", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
 OTHERS = ["builds", "counts", "schemas", "profile", "console", "clients", "rush", "projections", "models", "retention", "archive", "soak"]
 OTHERS += ["restarts", "zones", "links", "neighbours", "upkeep", "erasures", "backlogs", "stalled"]
-MODULES = {"backlogs": "readers.backlogs", "stalled": "readers.stalled", "erasures": "upkeep.erasures"}
+MODULES = {"large": "peers.large", "backlogs": "readers.backlogs", "stalled": "readers.stalled", "erasures": "upkeep.erasures"}
 """Those that are not named as their tables."""
 SLOW_SYNCS = ["peers", "--slow-syncs", "--only", "conditions", "decisions"]
 RELEASE = TARGET / "dist/tidemark"

@@ -48,4 +48,6 @@ def date_line(build: str, engine: str, words: list[str]) -> str:
     model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     cores = f"{len(os.sched_getaffinity(0))} cores ({model[1] if model else platform.machine()})"
     gibibytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
-    return f"The benchmark `{shlex.join(words)}` ran with {build} and {ENGINES[engine]}, on {cores} with {gibibytes:.0f} GiB."
+    # Where a file lies on this machine tells a reader nothing.
+    command = shlex.join(Path(word).name if word.startswith("/") else word for word in words)
+    return f"The benchmark `{command}` ran with {build} and {ENGINES[engine]}, on {cores} with {gibibytes:.0f} GiB."

@@ -20,9 +20,9 @@ TLS = ["--tls-certificate=certificates/127.0.0.1.pem", "--tls-key=certificates/1
 class Cluster(Nodes):
     """Leaving its `with` block kills the nodes and removes their data."""
 
-    def __init__(self, settings: Settings, size: int) -> None:
+    def __init__(self, settings: Settings, size: int, directory: Path | None = None) -> None:
         self.settings, self.size = settings, size
-        self.directory = Path(tempfile.mkdtemp(dir=settings.directory))
+        self.directory = directory or Path(tempfile.mkdtemp(dir=settings.directory))
         self.flags = [f"--engine={settings.engine}"]
         super().__init__(settings.tidemark, self.directory, size)
         self.server: Program | None = None

@@ -1,7 +1,6 @@
 """Tidemark beside those other stores that are installed. PEERS=install installs them, in about ten minutes."""
 
 import argparse
-import json
 import subprocess
 import sys
 from dataclasses import replace
@@ -13,6 +12,7 @@ from ..cluster import Cluster
 from ..figures import Run, Runs, Settings, observe, print_table
 from . import other_stores
 from .other_stores import ETCD, NATS, TEPHRA, UMADB, Store
+from .slow_disk import with_slow_syncs
 
 WORKS = {
     "conditional": "conditional appends",
@@ -54,13 +54,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--slow-syncs", dest="marker", action="store_const", const="slow-syncs", help=text)
     parser.add_argument("--clients", type=int, nargs="+", default=[64])
     parser.add_argument("--batch", type=int, default=1, help="events in an append")
-
-
-def with_slow_syncs(program: Path, directory: Path) -> Path:
-    launcher, source = directory / f"slow-{program.name}", Path(__file__).with_name("slow_syncs.c")
-    if not launcher.exists():
-        other_stores.output("cc", "-pthread", f"-DPROGRAM={json.dumps(str(program))}", "-o", launcher, source)
-    return launcher
 
 
 def run(settings: Settings, options: argparse.Namespace, row: Row, generator: Path, work: str, clients: int) -> Run:

@@ -10,7 +10,7 @@ import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.request import ProxyHandler, build_opener
 
@@ -64,6 +64,8 @@ class Store:
     name: str
     program: str
     servers: Callable[[], Servers]
+    variables: dict[str, str] = field(default_factory=dict, hash=False)
+    """Settings other than its defaults."""
 
     def path(self) -> str | None:
         return shutil.which(self.program, path=PATH)
@@ -77,19 +79,26 @@ class Store:
 
     @contextmanager
     def running(self, parent: Path, nats_options: str = "sync_interval: always") -> Iterator[tuple[str, dict[str, int]]]:
-        """The address of the leader, and the process of each address."""
-        servers, quiet = self.servers(), subprocess.DEVNULL
+        """On new data, which it removes."""
         with tempfile.TemporaryDirectory(dir=parent) as directory:
             Path(directory, "nats.conf").write_text(f"jetstream {{ {nats_options} }}\n")
-            commands = [[str(self.path()), *arguments] for arguments in servers.arguments]
-            processes = [subprocess.Popen(command, cwd=directory, stdout=quiet, stderr=quiet) for command in commands]
-            try:
-                wait_until(f"{self.name} has a leader", lambda: servers.leader() is not None)
-                yield str(servers.leader()), {at: one.pid for at, one in zip(servers.addresses, processes, strict=True)}
-            finally:
-                for process in processes:
-                    process.kill()
-                    process.wait()
+            with self.running_in(Path(directory)) as running:
+                yield running
+
+    @contextmanager
+    def running_in(self, directory: Path) -> Iterator[tuple[str, dict[str, int]]]:
+        """The address of the leader, and the process of each address."""
+        servers, quiet = self.servers(), subprocess.DEVNULL
+        commands = [[str(self.path()), *arguments] for arguments in servers.arguments]
+        variables = os.environ | self.variables
+        processes = [subprocess.Popen(command, cwd=directory, env=variables, stdout=quiet, stderr=quiet) for command in commands]
+        try:
+            wait_until(f"{self.name} has a leader", lambda: servers.leader() is not None)
+            yield str(servers.leader()), {at: one.pid for at, one in zip(servers.addresses, processes, strict=True)}
+        finally:
+            for process in processes:
+                process.kill()
+                process.wait()
 
 
 def get(url: str) -> str:
