@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
@@ -117,9 +117,17 @@ def fill_once(server: Server, directory: Path, events: int) -> None:
 
 @contextmanager
 def copy_of(filled: Path, parent: Path) -> Iterator[Path]:
-    """It is in the page cache, and on the disk too, so that no run waits for its pages to be written."""
+    """It is synced, so that no run waits for its pages to be written."""
     with tempfile.TemporaryDirectory(dir=parent) as directory:
-        # A file that shares its blocks with the original would not be in the page cache.
-        subprocess.run(["cp", "--archive", "--reflink=never", f"{filled}/.", directory], check=True)
+        subprocess.run(["cp", "--archive", f"{filled}/.", directory], check=True)
         subprocess.run(["sync", "--file-system", directory], check=True)
         yield Path(directory)
+
+
+def read_into_page_cache(directory: Path) -> None:
+    buffer = bytearray(MIB)
+    for path in directory.rglob("*"):
+        # A running node removes files.
+        with suppress(FileNotFoundError, IsADirectoryError), path.open("rb", buffering=0) as file:
+            while file.readinto(buffer):
+                pass

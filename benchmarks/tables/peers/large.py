@@ -12,7 +12,7 @@ from usage import disk_bytes, maps_files_of, wait_until_quiet
 
 from ..figures import Run, Runs, Settings, event_count, observe, print_table
 from . import other_stores
-from .filled import Peer, Server, Tidemark, copy_of, fill_once
+from .filled import Peer, Server, Tidemark, copy_of, fill_once, read_into_page_cache
 from .other_stores import TEPHRA, UMADB
 from .slow_disk import SWITCH
 
@@ -119,6 +119,7 @@ def run(settings: Settings, server: Server, directory: Path, events: int, case: 
     slow_down = Timer(FAST_SECONDS, switch.touch)
     with server.running(directory, case.has_slow_reads) as running:
         wait_until_quiet([running.pid])
+        read_into_page_cache(directory)
         slow_down.start()
         try:
             measured = observe(running.start_load(*load, f"--fill={events}"), [running.pid])
