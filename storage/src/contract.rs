@@ -170,6 +170,18 @@ pub trait Snapshot: Send + Sync {
     /// The value under `key`; absence is `None`, not an error.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error>;
 
+    /// The values under `keys`, in their order. An engine may read them at once, which costs more processor time than
+    /// [`get`](Self::get). That pays while it [waits for the disk](Self::waits_for_disk).
+    fn get_many(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, Error> {
+        keys.iter().map(|key| self.get(key)).collect()
+    }
+
+    /// Whether the latest reads of the calling thread have waited for a slow disk. Always false if the engine cannot read
+    /// several rows at once.
+    fn waits_for_disk(&self) -> bool {
+        false
+    }
+
     /// Visits the rows of `range` in `direction` until the visitor breaks.
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<(), Error>;
 

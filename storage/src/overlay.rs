@@ -31,6 +31,16 @@ pub trait Read: Send + Sync {
         self.scan(&list.into(), direction, visit)
     }
 
+    /// As [`Snapshot::get_many`].
+    fn get_many(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        keys.iter().map(|key| self.get(key)).collect()
+    }
+
+    /// As [`Snapshot::waits_for_disk`].
+    fn waits_for_disk(&self) -> bool {
+        false
+    }
+
     /// As [`Snapshot::decoded`].
     fn decoded(&self) -> Option<&crate::Decoded> {
         None
@@ -61,6 +71,14 @@ impl Read for dyn Snapshot + '_ {
         Snapshot::scan_list(self, list, direction, visit)
     }
 
+    fn get_many(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        Snapshot::get_many(self, keys)
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        Snapshot::waits_for_disk(self)
+    }
+
     fn decoded(&self) -> Option<&crate::Decoded> {
         Snapshot::decoded(self)
     }
@@ -79,6 +97,14 @@ impl<R: Read + ?Sized> Read for Arc<R> {
         R::scan_list(self, list, direction, visit)
     }
 
+    fn get_many(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        R::get_many(self, keys)
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        R::waits_for_disk(self)
+    }
+
     fn decoded(&self) -> Option<&crate::Decoded> {
         R::decoded(self)
     }
@@ -95,6 +121,14 @@ impl<R: Read + ?Sized> Read for &R {
 
     fn scan_list(&self, list: &ListRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         R::scan_list(self, list, direction, visit)
+    }
+
+    fn get_many(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        R::get_many(self, keys)
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        R::waits_for_disk(self)
     }
 
     fn decoded(&self) -> Option<&crate::Decoded> {

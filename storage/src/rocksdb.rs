@@ -13,6 +13,7 @@ mod load;
 mod maintenance;
 mod manifest;
 mod migration;
+mod overlap;
 mod pace;
 mod reclaim;
 mod rewrite;

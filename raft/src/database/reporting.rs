@@ -172,6 +172,14 @@ impl Snapshot for View {
         self.reporter.seen(self.rows.get(key, || self.view.get(key)))
     }
 
+    fn get_many(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        self.reporter.seen(self.view.get_many(keys))
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        self.view.waits_for_disk()
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
         self.reporter.seen(self.view.scan(range, direction, visit))
     }

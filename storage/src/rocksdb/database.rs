@@ -33,6 +33,7 @@ use super::{
     maintenance,
     manifest::TornManifest,
     migration,
+    overlap::LookupThreads,
     pace::{AMPLE_BYTES, Pace, background_jobs, room_of_each},
     reclaim::Removals,
     snapshot::RocksDbSnapshot,
@@ -74,6 +75,7 @@ pub(super) struct Shared {
     tuning: Tuning,
     pub(super) failure: Arc<Failure>,
     pub(super) removals: Removals,
+    pub(super) lookup_threads: LookupThreads,
     pub(super) is_reclaiming: AtomicBool,
     /// Whether compactions pause, by family.
     pub(super) is_paused: [AtomicBool; 2],
@@ -91,6 +93,7 @@ impl Shared {
             tuning: tuning.clone(),
             failure: Arc::new(Failure::new(dir)),
             removals: Removals::default(),
+            lookup_threads: LookupThreads::default(),
             is_reclaiming: AtomicBool::new(false),
             is_paused: Default::default(),
             is_compressing: AtomicBool::new(false),

@@ -16,7 +16,7 @@ use crate::{
 use super::{
     database::Shared,
     families::{self, Family},
-    fault,
+    fault, overlap,
 };
 
 /// One in so many lookups of events fills the block cache. The others leave it alone, because the row cache keeps the event. But
@@ -66,17 +66,18 @@ self_cell!(
 );
 
 /// One view; the database closes after the last of them.
-pub(super) struct RocksDbSnapshot(Pinned);
+#[derive(Clone)]
+pub(super) struct RocksDbSnapshot(Arc<Pinned>);
 
 impl RocksDbSnapshot {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self(Pinned::new(shared, |shared| {
+        Self(Arc::new(Pinned::new(shared, |shared| {
             let (snapshot, mut of_rows, mut of_events) =
                 (shared.db().snapshot(), ReadOptions::default(), without_filling());
             of_rows.set_snapshot(&snapshot);
             of_events.set_snapshot(&snapshot);
             View { of_lists: Mutex::default(), of_rows, of_events, snapshot }
-        }))
+        })))
     }
 
     pub(super) fn sequence(&self) -> u64 {
@@ -166,11 +167,25 @@ impl Cursor<'_> {
 
 impl Snapshot for RocksDbSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        let fills = Family::of(key) == Family::Others
-            || EVENT_LOOKUPS.replace((EVENT_LOOKUPS.get() + 1) % FILLING_LOOKUP) == 0;
         self.0.with_dependent(|shared, view| {
-            shared.get(key, if fills { &view.of_rows } else { &view.of_events })
+            if Family::of(key) == Family::Others {
+                return shared.get(key, &view.of_rows);
+            }
+            let fills = EVENT_LOOKUPS.replace((EVENT_LOOKUPS.get() + 1) % FILLING_LOOKUP) == 0;
+            overlap::timed(|| shared.get(key, if fills { &view.of_rows } else { &view.of_events }))
         })
+    }
+
+    fn get_many(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        let lookup = |key: &Bytes| {
+            let (snapshot, key) = (self.clone(), key.clone());
+            move || snapshot.get(&key)
+        };
+        self.shared().lookup_threads.run(keys.iter().map(lookup).collect()).into_iter().collect()
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        overlap::waits_for_disk()
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction, visit: Visit<'_>) -> Result<()> {
@@ -183,10 +198,10 @@ impl Snapshot for RocksDbSnapshot {
         }
         self.0.with_dependent(|shared, view| {
             let mut cursor = Cursor { raw: view.list_cursor(shared.db()), direction, shared };
-            match direction {
+            overlap::timed(|| match direction {
                 Direction::Ascending => cursor.raw.seek(&list.first),
                 Direction::Descending => cursor.raw.seek_for_prev(&list.last),
-            }
+            });
             while let Some((key, value)) = cursor.row()
                 && (&*list.first..=&*list.last).contains(&key)
                 && visit(key, value).is_continue()
