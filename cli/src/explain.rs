@@ -54,6 +54,7 @@ pub async fn run(client: &Client, mut args: ExplainArgs, output: Output) -> Resu
                 "indexes": plan.indexes,
                 "description": plan.description,
                 "filters": filters_text(plan),
+                "holds_events": plan.holds_events,
             })
         };
         return output.json(&json!({
@@ -65,6 +66,7 @@ pub async fn run(client: &Client, mut args: ExplainArgs, output: Output) -> Resu
             "unseen_fields": plan.unseen_fields,
             "unseen_types": plan.unseen_types,
             "schema_warning": plan.schema_warning,
+            "lookup_advice": plan.lookup_advice,
         }));
     }
     let mut table = Table::new(["criterion", "indexes", "how", "only filters"]);
@@ -88,6 +90,9 @@ pub async fn run(client: &Client, mut args: ExplainArgs, output: Output) -> Resu
         let text =
             format!("it would be faster with: {}", create_command(&args.boundary, &plan.advised_fields));
         output.line_in(Tone::Warning, &text)?;
+    }
+    if !plan.lookup_advice.is_empty() {
+        output.line(format!("{}: see --hold-events in tidemark index create --help", plan.lookup_advice))?;
     }
     Ok(())
 }

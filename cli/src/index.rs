@@ -68,6 +68,11 @@ pub struct CreateArgs {
     /// Indexes only matching events. The index then serves queries that have all comparisons of one alternative of this one.
     #[arg(long = "where", value_name = "QUERY")]
     condition: Option<QueryText>,
+    /// Stores a copy of each event in the index, so that a context is read with one search. This pays for contexts of several
+    /// events that are rarely in a cache. It about doubles the disk space of those events, and slows appends down. An event whose
+    /// copies would exceed 8 KiB is looked up as usual.
+    #[arg(long)]
+    hold_events: bool,
     /// Waits until existing events are indexed on the node that responds.
     #[arg(long)]
     wait: bool,
@@ -107,9 +112,15 @@ async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(),
         name: args.name.clone(),
         fields: fields.collect(),
         r#where: args.condition.map(|QueryText(query)| query),
+        holds_events: args.hold_events,
         ..Default::default()
     };
     let mut index = client.create_index(args.boundary.as_str(), definition).await?;
+    let holds_events = index.definition.as_ref().is_some_and(|definition| definition.holds_events);
+    if args.hold_events && !holds_events {
+        return Err(CliError::Usage("the node is too old for --hold-events, so the index is a plain one")
+            .advise(format!("upgrade all members, drop the index {}, and create it again", args.name)));
+    }
     if args.wait {
         let bar = output::progress(Some(100), "percent");
         while index.state() != IndexState::Ready {
@@ -133,7 +144,8 @@ async fn list(client: &Client, boundary: String, all: bool, output: Output) -> R
         output::note(format!("no indexes: tidemark index create --boundary {boundary} NAME --field KEY"));
         return Ok(());
     }
-    let mut table = Table::new(["name", "fields", "where", "state", "events scanned"]).numeric([4]);
+    let mut table =
+        Table::new(["name", "fields", "where", "state", "events scanned", "holds events"]).numeric([4]);
     for index in &indexes {
         let definition = index.definition.clone().unwrap_or_default();
         let state = state_text(index);
@@ -143,6 +155,7 @@ async fn list(client: &Client, boundary: String, all: bool, output: Output) -> R
             condition_text(&definition),
             state,
             scanned(index).map_or_else(|| "-".to_owned(), grouped),
+            if definition.holds_events { "yes" } else { "no" }.to_owned(),
         ]);
     }
     table.print(&output)
@@ -157,8 +170,9 @@ fn print(index: &Index, output: Output) -> Result<(), CliError> {
         text if text.is_empty() => text,
         text => format!(" where {text}"),
     };
+    let holding = if definition.holds_events { ", which holds its events," } else { "" };
     output.line(format!(
-        "index {} on {}{condition} is {} on the node that responds{}",
+        "index {} on {}{condition}{holding} is {} on the node that responds{}",
         definition.name,
         fields_text(&definition),
         state_text(index),
@@ -191,6 +205,7 @@ fn as_json(index: &Index) -> serde_json::Value {
         "name": definition.name,
         "fields": definition.fields.iter().map(field).collect::<Vec<_>>(),
         "where": condition_text(&definition),
+        "holds_events": definition.holds_events,
         "built_in": index.built_in,
         "state": state,
         "events_scanned": index.events_scanned,

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use thiserror::Error;
 use tidemark_storage::{
-    Direction, KeyRange, Position, Snapshot,
+    Direction, EventKey, KeyRange, Position, Snapshot,
     tables::{self, Expiring},
 };
 
@@ -15,7 +15,7 @@ use crate::{
     fault::Fault,
     first_format::is_first_format,
     idempotency::{self, expiry::Removed},
-    index::{BoundaryIndexes, Named, entry, progress::Progress},
+    index::{BoundaryIndexes, Named, entry, held, progress::Progress},
     query::LazyFields,
     read,
     stored_event::Event,
@@ -31,6 +31,12 @@ pub enum Lost {
          builds the indexes again"
     )]
     IndexEntry(String, Position),
+    /// Reads get a wrong event, or one that is gone.
+    #[error(
+        "an index of the boundary {0} has a copy of the event at {1} that differs from that event; drop the index and \
+         create it again"
+    )]
+    IndexCopy(String, Position),
     /// The event would never be removed.
     #[error("the boundary {0} lacks the expiry of the event at {1}")]
     Expiry(String, Position),
@@ -59,6 +65,9 @@ pub fn first_lost(view: &dyn Snapshot) -> Result<Option<Lost>, Fault> {
     // The rows of a deleted boundary go table by table.
     for boundary in boundaries.iter().filter(|boundary| boundary.state == BoundaryState::Active) {
         if let Some(lost) = of_events(view, boundary)? {
+            return Ok(Some(lost));
+        }
+        if let Some(lost) = of_copies(view, boundary)? {
             return Ok(Some(lost));
         }
     }
@@ -91,6 +100,25 @@ fn of_events(view: &dyn Snapshot, boundary: &Boundary) -> Result<Option<Lost>, F
         {
             if !has_entry(view, &beginning, position)? {
                 return Ok(Some(Lost::IndexEntry(name(), position)));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Compares each copy that an index holds with the row of its event.
+fn of_copies(view: &dyn Snapshot, boundary: &Boundary) -> Result<Option<Lost>, Fault> {
+    let indexes = BoundaryIndexes::load(view, boundary.hash(), boundary.incarnation)?;
+    for index in indexes.created().iter().filter(|index| index.definition.holds_events) {
+        let prefix = tables::prefixed(tables::INDEX_ENTRIES, &entry::created_prefix(index.id));
+        for row in view.rows(&tables::prefix_range(&prefix), Direction::Ascending)? {
+            let (key, value) = row?;
+            let Some(copy) = held::copy_in(&value) else { continue };
+            for position in Named::of(&key, &value[..]) {
+                let event = EventKey::at(boundary.hash(), position?);
+                if view.get(&tables::event_key(&event))?.as_deref() != Some(copy) {
+                    return Ok(Some(Lost::IndexCopy(boundary.definition.name.clone(), event.position())));
+                }
             }
         }
     }

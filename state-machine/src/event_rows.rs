@@ -14,7 +14,10 @@ use tidemark_storage::{
 use crate::{
     boundary::Boundary,
     fault::Fault,
-    index::entry::{self, Named, NewEntries},
+    index::{
+        entry::{self, Named, NewEntries},
+        held,
+    },
     query::LazyFields,
     scan::first_rows,
     seeded,
@@ -110,7 +113,7 @@ impl State<'_> {
             Event::decode_into(std::mem::take(&mut self.spare_event), key, value.clone())?
         };
         let mut fields = LazyFields::of(&event);
-        self.index_fields(boundary, &event, &mut fields, now_ms, entries)?;
+        self.index_fields(boundary, (&event, value), &mut fields, now_ms, entries)?;
         if let Some(known_values) = self.cache.windows.known_values(boundary, &mut fields) {
             // Before the row is there, or a window that looks for what came due would find it twice.
             self.cache.windows.add(&self.overlay, boundary, event, known_values, now_ms)?;
@@ -127,7 +130,7 @@ impl State<'_> {
         (before, value_bytes): (&Event, usize),
         after: &Event,
     ) -> Result<(), Fault> {
-        let (key, value) = (after.key, after.stored.encode_to_vec());
+        let (key, value) = (after.key, Bytes::from(after.stored.encode_to_vec()));
         let schedule_row = tables::schedule_key(boundary.due_ms(key.bucket), &key);
         let has_size =
             after.is_scheduled() && self.overlay.get(&schedule_row)?.is_some_and(|size| !size.is_empty());
@@ -135,13 +138,24 @@ impl State<'_> {
             self.overlay.put(schedule_row, encode_u64(value.len() as u64));
         }
         self.recount(key.boundary, (value_bytes, value.len()), has_size)?;
-        self.overlay.put(tables::event_key(&key), value);
+        self.overlay.put(tables::event_key(&key), value.clone());
 
         let indexes = self.indexes(key.boundary, boundary.incarnation)?;
-        let [old, mut new] =
+        let [mut old, mut new] =
             [before, after].map(|event| indexes.entries(&mut LazyFields::of(event), |_| true));
         for (prefix, multiplicity) in new.multiple.drain(..) {
             self.note_multiplicity(key.boundary, prefix, multiplicity)?;
+        }
+        // Also an entry whose key stays has a copy of what the event was. All old rows go before the new ones come.
+        let [old_rows, new_rows] =
+            [&mut old, &mut new].map(|entries| held::take_rows(&indexes, entries, &value));
+        if !seeded!(ErasureKeepsCopy) {
+            for (beginning, _) in old_rows {
+                self.overlay.delete(entry::key(&beginning, key.position()));
+            }
+            for (beginning, value) in new_rows {
+                self.overlay.put(entry::key(&beginning, key.position()), value);
+            }
         }
         let [old, new] = [old, new].map(|entries| BTreeSet::from_iter(entries.beginnings()));
         for beginning in old.symmetric_difference(&new) {
@@ -213,7 +227,14 @@ impl State<'_> {
         }
         let indexes = self.indexes(key.boundary, boundary.incarnation)?;
         self.overlay.delete(tables::event_key(&key));
-        for beginning in indexes.entries(&mut LazyFields::of(event), |_| true).beginnings() {
+        let mut entries = indexes.entries(&mut LazyFields::of(event), |_| true);
+        // These rows are not shared, so they need not be read.
+        for (beginning, _) in held::take_rows(&indexes, &mut entries, &[]) {
+            if !seeded!(CopyOutlivesEvent) {
+                self.overlay.delete(entry::key(&beginning, key.position()));
+            }
+        }
+        for beginning in entries.beginnings() {
             if key.position() <= boundary.removed_to {
                 // A shared row names only earlier events, and all of them are gone.
                 self.overlay.delete(entry::key(&beginning, key.position()));

@@ -302,11 +302,25 @@ mod planted {
         FlushTrustsWriter,
         /// The base of a repair reuses the parts of earlier ones.
         RepairReusesParts,
+        /// An erasure leaves the copies of an event in the indexes as they are.
+        ErasureKeepsCopy,
+        /// The copies of an event stay in the indexes when it is removed or moved.
+        CopyOutlivesEvent,
+        /// A remembered read counts for a condition with another query.
+        ReadOfAnyQuery,
+        /// A remembered read counts for a condition that has observed another position.
+        ReadOfAnyPosition,
+        /// A remembered read counts for another incarnation of its boundary.
+        ReadOfAnyIncarnation,
+        /// A remembered read forgets when its match expires.
+        ReadForgetsExpiry,
+        /// Remembered reads of different views count as one check at the newest of their frontiers.
+        ReadsOfSeveralViews,
     }
 
     impl SeededFault {
         /// All of them, with the names that they are chosen by.
-        pub const ALL: [(&'static str, Self); 133] = [
+        pub const ALL: [(&'static str, Self); 140] = [
             ("no-tail-check", Self::NoTailCheck),
             ("tail-ignores-due", Self::TailIgnoresDue),
             ("frontier-late", Self::FrontierLate),
@@ -440,6 +454,13 @@ mod planted {
             ("scrub-keeps-orphans", Self::ScrubKeepsOrphans),
             ("flush-trusts-writer", Self::FlushTrustsWriter),
             ("repair-reuses-parts", Self::RepairReusesParts),
+            ("erasure-keeps-copy", Self::ErasureKeepsCopy),
+            ("copy-outlives-event", Self::CopyOutlivesEvent),
+            ("read-of-any-query", Self::ReadOfAnyQuery),
+            ("read-of-any-position", Self::ReadOfAnyPosition),
+            ("read-of-any-incarnation", Self::ReadOfAnyIncarnation),
+            ("read-forgets-expiry", Self::ReadForgetsExpiry),
+            ("reads-of-several-views", Self::ReadsOfSeveralViews),
         ];
 
         /// The fault of this name.

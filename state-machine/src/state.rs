@@ -21,7 +21,8 @@ use crate::{
     idempotency::{expiry, recent::RecentKeys},
     index::{
         BoundaryIndexes,
-        entry::NewEntries,
+        entry::{self, NewEntries},
+        held,
         progress::{Cursor, Progress},
         values::Multiplicity,
     },
@@ -422,7 +423,7 @@ impl<'a> State<'a> {
     pub(crate) fn index_fields(
         &mut self,
         boundary: &Boundary,
-        event: &Event,
+        (event, event_row): (&Event, &[u8]),
         fields: &mut LazyFields<'_>,
         now_ms: u64,
         entries: &mut NewEntries,
@@ -445,6 +446,9 @@ impl<'a> State<'a> {
             indexes.entries_and_values(fields, |_| true, |name, value| recent.add(event.key, name, value));
         for (prefix, multiplicity) in own.multiple.drain(..) {
             self.note_multiplicity(hash, prefix, multiplicity)?;
+        }
+        for (beginning, value) in held::take_rows(&indexes, &mut own, event_row) {
+            self.overlay.put(entry::key(&beginning, event.position()), value);
         }
         own.beginnings().for_each(|beginning| entries.add(beginning, event.position()));
         Ok(())

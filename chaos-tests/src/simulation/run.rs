@@ -226,7 +226,8 @@ async fn simulate(nodes: u64, seed: u64, archives: bool) -> Result<Run, Failure>
         archive.start(SAFETY_PHASE, seed % SCRUBS_EVERY == 1).await?;
     }
     if !seed.is_multiple_of(UNINDEXED_EVERY) {
-        tokio::spawn(create_indexes(cluster.clone(), Duration::from_secs(seed % 5)));
+        let holds_events = seed % 11 < 5;
+        tokio::spawn(create_indexes(cluster.clone(), Duration::from_secs(seed % 5), holds_events));
     }
 
     let history = Arc::new(Mutex::new(History::default()));
@@ -389,9 +390,9 @@ pub(super) async fn create_boundary(
 }
 
 /// Creates the indexes of the workloads while those run. A fault may prevent some, which changes no outcome.
-async fn create_indexes(cluster: Cluster, after: Duration) {
+async fn create_indexes(cluster: Cluster, after: Duration, holds_events: bool) {
     tokio::time::sleep(after).await;
-    for definition in crate::workloads::indexes() {
+    for definition in crate::workloads::indexes(holds_events) {
         let request = v1::CreateIndexRequest { boundary: BOUNDARY.to_owned(), definition: Some(definition) };
         let deadline = Instant::now() + Duration::from_secs(3);
         _ = cluster

@@ -5,7 +5,7 @@ use std::{
     fmt,
 };
 
-use rand::{RngExt, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 
 /// A feature. Each variant says when it has touched an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,11 +40,13 @@ pub enum Feature {
     Transfers,
     /// It was in a backup that was restored.
     Restores,
+    /// It was stored while its customer's field had an index that holds its events.
+    HeldEvents,
 }
 
 impl Feature {
     /// All of them, each with its share of the seeds.
-    const ALL: [(Self, f64); 15] = [
+    const ALL: [(Self, f64); 16] = [
         (Self::Conditions, 0.8),
         (Self::Indexes, 0.6),
         (Self::Schemas, 0.7),
@@ -60,14 +62,23 @@ impl Feature {
         (Self::Snapshots, 0.2),
         (Self::Transfers, 0.4),
         (Self::Restores, 0.4),
+        (Self::HeldEvents, 0.5),
     ];
 
     /// The features of one history.
     pub fn draw(random: &mut SmallRng) -> BTreeSet<Self> {
-        Self::ALL
-            .into_iter()
-            .filter_map(|(feature, share)| random.random_bool(share).then_some(feature))
-            .collect()
+        let mut drawn = BTreeSet::new();
+        for (feature, share) in Self::ALL {
+            let is_drawn = match feature {
+                // It changes no answer. So it takes no number from the history, and tests keep the histories of their seeds.
+                Self::HeldEvents => SmallRng::seed_from_u64(random.clone().random()).random_bool(share),
+                _ => random.random_bool(share),
+            };
+            if is_drawn {
+                drawn.insert(feature);
+            }
+        }
+        drawn
     }
 }
 

@@ -105,11 +105,13 @@ pub(crate) fn to_message(position: Position) -> v1::Position {
     v1::Position { commit_position: position.commit_position, prepare_position: position.prepare_position }
 }
 
-/// Indexes on the fields that the conditions of the workloads compare. Conditions take other paths with them than without.
-pub(crate) fn indexes() -> [v1::IndexDefinition; 3] {
+/// Indexes on the fields that the conditions of the workloads compare. Conditions take other paths with them than without,
+/// and others again if the indexes hold their events.
+pub(crate) fn indexes(holds_events: bool) -> [v1::IndexDefinition; 3] {
     [saves::ACCOUNT_KEY, ledger::HOLDER_KEY, registration::NAME_KEY].map(|key| v1::IndexDefinition {
         name: format!("by_{key}"),
         fields: vec![v1::IndexField { json_key: key.to_owned(), ..Default::default() }],
+        holds_events,
         ..Default::default()
     })
 }

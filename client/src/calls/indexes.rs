@@ -8,7 +8,8 @@ use crate::pages::all_pages;
 
 impl Client {
     /// Creates an index and returns at once: every node indexes the history in the background, and queries are answered
-    /// without the index until it is ready. Succeeds if the index already exists with the same definition.
+    /// without the index until it is ready. Succeeds if the index already exists with the same definition. With
+    /// `holds_events`, it stores a copy of each event, so that a context is read with one search.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events); [`ApiError::IndexExists`](crate::ApiError::IndexExists) if the name is taken by another definition.

@@ -201,7 +201,7 @@ async fn indexes(visit: &Visit) -> Markup {
         };
         cells![
             { (definition.name) },
-            { code { (fields_text(&definition)) } },
+            { code { (fields_text(&definition)) } @if definition.holds_events { " " span.badge { "holds its events" } } },
             { @if !condition.is_empty() { code { (condition) } } },
             { @if index.state() == IndexState::Ready { "ready" } @else { span.badge { "building " (index.percent) " %" } } },
             { @if may_manage(visit) { (form::folded("Drop", &links::tab(visit.boundary(), "settings/drop-index"), &drop)) } },

@@ -240,6 +240,7 @@ impl Schemas {
                 .map(|(key, own)| IndexField { key, ..*own })
                 .collect(),
             condition: index.condition.as_ref().map(|_| Query { criteria }.into_canonical()),
+            holds_events: index.holds_events,
         };
         Ok(wanted.into_iter().map(definition).collect())
     }

@@ -26,6 +26,7 @@ pub fn index_to_message(definition: &IndexDefinition) -> v1::IndexDefinition {
         conditions,
         condition_combinator: combinator.into(),
         r#where: definition.condition.as_ref().filter(|condition| !is_list(condition)).map(query_to_message),
+        holds_events: definition.holds_events,
     }
 }
 

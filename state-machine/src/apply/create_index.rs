@@ -36,7 +36,7 @@ fn check(state: &mut State<'_>, create: &CreateIndex) -> Result<Option<CreateInd
     }
     let indexes = state.indexes(create.boundary, create.incarnation)?;
     if let Some(existing) = indexes.find(&create.definition.name) {
-        return Ok(Some(if existing.definition.is_same_as(&create.definition) {
+        return Ok(Some(if existing.definition.satisfies(&create.definition) {
             CreateIndexOutcome::AlreadyExists(existing.clone())
         } else {
             CreateIndexOutcome::Rejected(IndexRejection::IndexExists)

@@ -138,8 +138,11 @@ pub const FEATURE_LEVEL_BINDING_SCHEMAS: u32 = 30;
 /// A quota outlives its boundary, and counts conditions and tracked sources.
 pub const FEATURE_LEVEL_QUOTAS: u32 = 31;
 
+/// An index can hold its events.
+pub const FEATURE_LEVEL_HELD_EVENTS: u32 = 32;
+
 /// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_QUOTAS;
+pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_HELD_EVENTS;
 
 /// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
 /// agreed on their level.

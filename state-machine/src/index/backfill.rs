@@ -14,7 +14,7 @@ use tidemark_storage::{
 };
 
 use super::{
-    BoundaryIndexes, entry,
+    BoundaryIndexes, entry, held,
     progress::{Cursor, Progress},
 };
 use crate::{
@@ -33,7 +33,7 @@ pub use BackfillProgress as Built;
 #[doc(hidden)]
 pub use IndexBackfill as Filler;
 
-/// Bytes of events that one step reads.
+/// Bytes of events that one step reads, and of copies of events that it writes.
 const STEP_BYTES_MAX: usize = 2 << 20;
 
 /// Boundaries that one step looks at, a multiple of a page: thousands without work would hold up the log for as long as some
@@ -210,7 +210,7 @@ fn build(
                 return Ok(Some(Stop::SkipsBucket));
             }
             let event = Event::decode(key, Bytes::copy_from_slice(value))?;
-            index_event(&event, indexes, together, batch, progress);
+            bytes += index_event((&event, value), indexes, together, batch, progress);
             (cursor.last, cursor.events) = (Some(key), cursor.events + 1);
             Ok(None)
         };
@@ -233,23 +233,29 @@ enum Stop {
     SkipsBucket,
 }
 
-/// Writes the entries of `event` in the indexes `together`.
+/// Writes the entries of `event` in the indexes `together`. Gives the bytes of the copies of its row that they hold.
 fn index_event(
-    event: &Event,
+    (event, event_row): (&Event, &[u8]),
     indexes: &BoundaryIndexes,
     together: &[Vec<u8>],
     batch: &mut Batch,
     progress: &mut Progress,
-) {
+) -> usize {
     let wanted = |prefix: &[u8]| together.iter().any(|building| building == prefix);
-    let entries = indexes.entries(&mut LazyFields::of(event), wanted);
+    let mut entries = indexes.entries(&mut LazyFields::of(event), wanted);
     for (prefix, multiplicity) in &entries.multiple {
         progress.note(prefix, *multiplicity);
+    }
+    let mut copied_bytes = 0;
+    for (beginning, value) in held::take_rows(indexes, &mut entries, event_row) {
+        copied_bytes += value.len();
+        batch.put(entry::key(&beginning, event.position()), value);
     }
     // Each has a row of its own, which takes the place of one that names several events once its last one is looked at.
     entries
         .beginnings()
         .for_each(|beginning| batch.put(entry::key(&beginning, event.position()), Bytes::new()));
+    copied_bytes
 }
 
 /// Removes the next entries of a dropped index.

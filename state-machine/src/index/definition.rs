@@ -22,6 +22,9 @@ pub const CREATED_MAX: usize = 64;
 /// keys must not fill every replica with indexes.
 pub const ATTRIBUTES_MAX: usize = tidemark_proto::names::INDEXED_ATTRIBUTES_MAX;
 
+/// Bytes that the copies of one event may take in one index. An event has a copy for each of its entries, or none.
+pub const HELD_BYTES_MAX: usize = 8 << 10;
+
 /// An index as it was asked for; immutable once it exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexDefinition {
@@ -31,6 +34,8 @@ pub struct IndexDefinition {
     pub fields: Vec<IndexField>,
     /// Only events that match have entries; none: all that have the first field.
     pub condition: Option<Query>,
+    /// The entries have copies of their events, up to [`HELD_BYTES_MAX`].
+    pub holds_events: bool,
 }
 
 /// One field of an index.
@@ -104,13 +109,17 @@ impl IndexDefinition {
         Ok(())
     }
 
-    /// Whether the two differ at most in that one has keys in its condition where the other has names.
-    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
-        let by_name = |definition: &Self| Self {
+    /// Whether this index is what a request for `wanted` asks for. One of the two may have keys in its condition where the
+    /// other has names. This one may also hold its events unasked, so that a program which creates its indexes at every
+    /// start keeps working after an operator has replaced one.
+    pub(crate) fn satisfies(&self, wanted: &Self) -> bool {
+        let comparable = |definition: &Self| Self {
             condition: definition.condition.as_ref().map(Query::by_name),
+            holds_events: false,
             ..definition.clone()
         };
-        by_name(self) == by_name(other)
+        let holds_enough = self.holds_events || !wanted.holds_events;
+        holds_enough && comparable(self) == comparable(wanted)
     }
 
     /// The definition as it is stored.
@@ -123,6 +132,7 @@ impl IndexDefinition {
             name: self.name.clone(),
             fields: self.fields.iter().map(field).collect(),
             condition: self.condition.as_ref().map(query_to_record),
+            holds_events: self.holds_events,
         }
     }
 
@@ -137,6 +147,7 @@ impl IndexDefinition {
             name: definition.name,
             fields: definition.fields.into_iter().map(field).collect::<Result<_, Malformed>>()?,
             condition: definition.condition.map(query_from_record).transpose()?,
+            holds_events: definition.holds_events,
         })
     }
 }
@@ -170,7 +181,12 @@ mod tests {
 
     fn definition(keys: &[&str]) -> IndexDefinition {
         let field = |key: &&str| IndexField { key: (*key).into(), value_type: ValueType::Any };
-        IndexDefinition { name: "by_it".into(), fields: keys.iter().map(field).collect(), condition: None }
+        IndexDefinition {
+            name: "by_it".into(),
+            fields: keys.iter().map(field).collect(),
+            condition: None,
+            holds_events: false,
+        }
     }
 
     #[test]
@@ -181,7 +197,8 @@ mod tests {
         let fields = fields.map(|(index, value_type)| IndexField { key: format!("f{index}"), value_type });
         let tag = Tag { key: "a".into(), operator: Operator::Lt, value: "1".into() };
         let condition = Some(Query { criteria: vec![Criterion { tags: vec![tag] }] });
-        let definition = IndexDefinition { fields: fields.collect(), condition, ..definition(&[]) };
+        let definition =
+            IndexDefinition { fields: fields.collect(), condition, holds_events: true, ..definition(&[]) };
         assert_eq!(IndexDefinition::from_record(definition.to_record()), Ok(definition));
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Events that one entry of the log writes often have equal values: the same type, or the same attribute. Their index entries
 //! are one row then, which spares memory, flushes and compactions most of them. Its key names the last of the events, its value
-//! the others.
+//! the others. An index that holds its events shares no rows (`held`).
 //!
 //! **Invariant**: of the events with the same values, none lies between those that a row names. So going through rows in
 //! either direction is going through positions. It holds because such a row names only events that happen with their entry: of
@@ -12,7 +12,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::encoding::{decode_varint, encode_varint};
 use tidemark_storage::{EventId, Position, tables};
 
-use super::{ValueType, encoding};
+use super::{ValueType, encoding, held};
 use crate::{fault::Fault, query::Value};
 
 /// A value takes at most this many bytes of an entry. Truncation keeps the order, except that values with the same
@@ -137,7 +137,11 @@ pub struct Named<'k, B> {
 
 impl<'k, B: Buf> Named<'k, B> {
     /// Those of the row with this key and value.
-    pub fn of(key: &'k [u8], value: B) -> Self {
+    pub fn of(key: &'k [u8], mut value: B) -> Self {
+        if held::copy_in(value.chunk()).is_some() {
+            // Such a row names only its own event.
+            value.advance(value.remaining());
+        }
         Self { key, position: None, others: value }
     }
 

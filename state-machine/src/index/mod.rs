@@ -14,12 +14,14 @@
 //! has some, belong to each replica, which makes them from its events.
 //!
 //! **Invariant**: an entry only proposes an event, and the evaluator decides (ADR 006). An index proposes every visible
-//! event that can match, so it changes how fast an answer comes and never the answer.
+//! event that can match, so it changes how fast an answer comes and never the answer. An index may also hold copies of its
+//! events (`held`).
 
 pub mod backfill;
 pub mod definition;
 pub mod encoding;
 pub(crate) mod entry;
+pub(crate) mod held;
 mod moment;
 pub mod orphans;
 pub(crate) mod plan;

@@ -62,6 +62,11 @@ impl CriterionPlan {
         (0..criterion.tags.len()).all(is_proven)
     }
 
+    /// Whether it goes through a list whose entries hold their events. A range is sorted first, and keeps no copies.
+    pub(crate) fn holds_events(&self) -> bool {
+        matches!(self, Self::Intersect(lists) if lists.iter().any(|lists| lists.holds_events))
+    }
+
     /// How many tags lead there; one that leads into two indexes counts twice.
     pub(crate) fn tag_count(&self) -> usize {
         match self {
@@ -81,6 +86,7 @@ pub(crate) struct Lists {
     pub(crate) tags: Vec<usize>,
     /// Every event in these places matches those tags.
     is_exact: bool,
+    holds_events: bool,
 }
 
 /// Places whose entries have different values.
@@ -186,6 +192,7 @@ struct Usable {
     fields: Vec<IndexField>,
     /// It has the events that match one of these; none: all.
     conditions: Vec<Query>,
+    holds_events: bool,
     progress: IndexProgress,
 }
 
@@ -198,7 +205,14 @@ impl Usable {
 fn usable(indexes: &BoundaryIndexes, progress: &Progress) -> Vec<Usable> {
     let built_in = |name: String, prefix: Vec<u8>, key: &str| {
         let fields = vec![IndexField { key: key.to_owned(), value_type: ValueType::Any }];
-        Usable { name, progress: progress.of(&prefix), prefix, fields, conditions: Vec::new() }
+        Usable {
+            name,
+            progress: progress.of(&prefix),
+            prefix,
+            fields,
+            conditions: Vec::new(),
+            holds_events: false,
+        }
     };
     let mut all =
         vec![built_in(type_index_name().to_owned(), indexes.type_prefix(), StoreField::EventType.key())];
@@ -215,12 +229,14 @@ fn usable(indexes: &BoundaryIndexes, progress: &Progress) -> Vec<Usable> {
             prefix,
             fields: index.definition.fields.clone(),
             conditions,
+            holds_events: index.definition.holds_events,
             progress,
         }
     }));
     all.retain(|index| index.progress.serves_keys());
-    // Of indexes that find the same tags the first one is used, and one with a condition has fewer entries.
-    all.sort_by_key(|index| index.conditions.is_empty());
+    // Of indexes that find the same tags the first one is used. One that holds its events spares the lookups, and one with a
+    // condition has fewer entries.
+    all.sort_by_key(|index| (index.conditions.is_empty(), !index.holds_events));
     all
 }
 
@@ -321,7 +337,9 @@ fn bind(criterion: &Criterion, index: &Usable, nth: usize) -> Option<(Bound, boo
         return Some((Bound::Ranges(Ranges { index: index.name.clone(), ranges, tags, strength }), has_more));
     }
     places.extend(many);
-    Some((Bound::Lists(Lists { index: index.name.clone(), beginnings: places, tags, is_exact }), has_more))
+    let holds_events = index.holds_events;
+    let lists = Lists { index: index.name.clone(), beginnings: places, tags, is_exact, holds_events };
+    Some((Bound::Lists(lists), has_more))
 }
 
 /// Whether all events in the list of the encoded `value` match the `eq` tag that leads to it.

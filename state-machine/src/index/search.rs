@@ -2,10 +2,12 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
+use bytes::Bytes;
 use tidemark_storage::{Direction, ListRange, Position, Read};
 
 use super::{
     entry::{self, Named},
+    held,
     plan::{CriterionPlan, INTERSECTED_MAX, Lists, PLACES_MAX, Ranges},
 };
 use crate::{fault::Fault, read::Budget};
@@ -20,6 +22,9 @@ const READ_AHEAD: [usize; 2] = [4, 128];
 /// its latest event.
 const READ_ALONE_ASCENDING: usize = 32;
 const READ_ALONE_DESCENDING: usize = 1;
+
+/// Bytes of the copies of events that one search keeps ahead, in all of its lists. Events beyond that are looked up.
+const COPIES_BYTES_MAX: usize = 4 << 20;
 
 /// After all events.
 pub(crate) const LAST: Position = Position { commit_position: i64::MAX, prepare_position: i64::MAX };
@@ -58,6 +63,7 @@ impl<'s, R: Read + ?Sized> Search<'s, R> {
         budget: &mut dyn Budget,
     ) -> Result<Option<Self>, Fault> {
         let mut criteria = Vec::with_capacity(plans.len());
+        let copies_bytes_max = COPIES_BYTES_MAX / plans.iter().map(list_count).sum::<usize>().max(1);
         for plan in plans {
             let cursors = match plan {
                 CriterionPlan::Intersect(lists) => {
@@ -66,7 +72,10 @@ impl<'s, R: Read + ?Sized> Search<'s, R> {
                         ([only], Direction::Ascending) if only.beginnings.len() <= 2 => READ_ALONE_ASCENDING,
                         _ => READ_AHEAD[0],
                     };
-                    lists.into_iter().map(|lists| Cursor::of_lists(lists, first_count)).collect()
+                    lists
+                        .into_iter()
+                        .map(|lists| Cursor::of_lists(lists, first_count, copies_bytes_max))
+                        .collect()
                 }
                 CriterionPlan::Ranges(ranges) => match sorted(source, &ranges, budget)? {
                     Some(positions) => vec![Cursor::Sorted(positions)],
@@ -118,6 +127,22 @@ impl<'s, R: Read + ?Sized> Search<'s, R> {
             Some((position, Reached::Proposal)) => Proposed::At(position),
             Some((position, Reached::EndOfBudget)) => Proposed::OverBudget(position),
         })
+    }
+
+    /// The value of the row of the event at `position`, which was proposed last, if an entry had a copy of it.
+    pub(crate) fn copy_of(&self, position: Position) -> Option<&Bytes> {
+        let proposing = self.criteria.iter().filter(|criterion| criterion.next == Some(position));
+        proposing.flat_map(|criterion| &criterion.cursors).find_map(|cursor| match cursor {
+            Cursor::Lists(lists) => lists.iter().find_map(|list| list.copy_of(position)),
+            Cursor::Sorted(_) => None,
+        })
+    }
+}
+
+fn list_count(plan: &CriterionPlan) -> usize {
+    match plan {
+        CriterionPlan::Intersect(lists) => lists.iter().map(|lists| lists.beginnings.len()).sum(),
+        CriterionPlan::Ranges(_) => 0,
     }
 }
 
@@ -210,10 +235,15 @@ enum Cursor {
 }
 
 /// One list and what was read ahead of it.
+#[derive(Default)]
 struct List {
     beginning: Vec<u8>,
     /// In the direction of the search.
     ahead: Vec<Position>,
+    /// The copies of events that the entries in `ahead` had, each with its place there, in the same order.
+    copies: Vec<(usize, Bytes)>,
+    copies_bytes: usize,
+    copies_bytes_max: usize,
     /// Where in `ahead` the search is.
     at: usize,
     /// Entries that the next read takes.
@@ -223,8 +253,8 @@ struct List {
 }
 
 impl Cursor {
-    fn of_lists(lists: Lists, count: usize) -> Self {
-        let list = |beginning| List { beginning, ahead: Vec::new(), at: 0, count, at_end: false };
+    fn of_lists(lists: Lists, count: usize, copies_bytes_max: usize) -> Self {
+        let list = |beginning| List { beginning, count, copies_bytes_max, ..List::default() };
         Self::Lists(lists.beginnings.into_iter().map(list).collect())
     }
 
@@ -288,6 +318,12 @@ impl List {
         }
     }
 
+    /// The copy of the event at which the search is, if that is `position`.
+    fn copy_of(&self, position: Position) -> Option<&Bytes> {
+        let found = self.copies.binary_search_by_key(&self.at, |(at, _)| *at).ok()?;
+        (self.ahead[self.at] == position).then(|| &self.copies[found].1)
+    }
+
     /// Reads the next entries from `from` on; `false` if the budget did not allow it.
     fn read_ahead(
         &mut self,
@@ -300,6 +336,8 @@ impl List {
         // Then no row around `from` can name anything that the rows read so far did not.
         let goes_on = self.ahead.last().is_some_and(|last| Some(*last) == step(from, Direction::Ascending));
         self.ahead.clear();
+        self.copies.clear();
+        self.copies_bytes = 0;
         self.at = 0;
         let (mut ends, mut within, mut fault) = (true, true, None);
         if direction == Direction::Descending && !goes_on {
@@ -360,6 +398,13 @@ impl List {
         }
         if direction == Direction::Ascending {
             self.ahead[before..].reverse();
+        }
+        if let Some(copy) = held::copy_in(value)
+            && self.ahead.len() > before
+            && self.copies_bytes + copy.len() <= self.copies_bytes_max
+        {
+            self.copies_bytes += copy.len();
+            self.copies.push((before, Bytes::copy_from_slice(copy)));
         }
         Ok(())
     }

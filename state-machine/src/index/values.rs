@@ -53,6 +53,17 @@ impl Entries {
         self.of_keys.into_iter().chain(self.of_names)
     }
 
+    /// Removes those in the index with `prefix`, and gives their index and values.
+    pub(super) fn take(&mut self, prefix: &[u8]) -> Vec<Vec<u8>> {
+        let mut taken =
+            Vec::from_iter(self.of_names.extract_if(.., |beginning| beginning.starts_with(prefix)));
+        // An index has at most one entry for the values at the root.
+        if let Some(at) = self.of_keys.iter().position(|beginning| beginning.starts_with(prefix)) {
+            taken.push(self.of_keys.swap_remove(at));
+        }
+        taken
+    }
+
     /// Adds those in the index with `prefix`; none if its first field has no value. `is_for_keys`: the event matches the
     /// index's condition as it was given.
     pub(super) fn add<'l, 'a: 'l>(

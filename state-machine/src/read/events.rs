@@ -84,7 +84,7 @@ fn search(
     let frontier = Position::new(clock_bucket, last_event_id(source)?);
     let mut page = PageBuilder { counter, ..PageBuilder::new(request, asked, (clock_ms, frontier)) };
     if let Some(asked) = asked
-        && let Some(mut search) = IndexedSearch::open(
+        && let Some(search) = IndexedSearch::open(
             source,
             &*Planner::load(source, boundary)?,
             boundary,
@@ -94,7 +94,9 @@ fn search(
             budget,
         )?
     {
-        page.page.next = search.run(budget, &mut |key, value| page.take(key, value))?;
+        // The match after a full page says where the next page begins.
+        let wanted = if page.counter.is_some() { usize::MAX } else { request.count_max.saturating_add(1) };
+        page.page.next = search.wanting(wanted).run(budget, &mut |key, value| page.take(key, value))?;
         return Ok(page.page);
     }
     let shown = if seeded!(ShowsAhead) { boundary.clock_bucket(clock_ms + 1_000) } else { clock_bucket };

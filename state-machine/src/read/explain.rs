@@ -18,6 +18,8 @@ pub struct CriterionExplanation {
     pub indexes: Vec<String>,
     /// What is done with them.
     pub way: AccessPath,
+    /// One of them holds its events, so those are not looked up.
+    pub holds_events: bool,
 }
 
 /// How a criterion uses indexes.
@@ -50,6 +52,7 @@ pub fn explain_with_filters(
 ) -> Result<Vec<(CriterionExplanation, Vec<Tag>)>, Fault> {
     let plans = Planner::load(source, boundary)?.plan(query);
     let explained = query.criteria.iter().zip(plans).map(|(criterion, plan)| {
+        let holds_events = plan.as_ref().is_some_and(CriterionPlan::holds_events);
         let (indexes, way, found) = match plan {
             None => (Vec::new(), AccessPath::Scan, Vec::new()),
             Some(CriterionPlan::Ranges(ranges)) => (vec![ranges.index], AccessPath::Range, ranges.tags),
@@ -61,7 +64,7 @@ pub fn explain_with_filters(
         };
         let filters = criterion.tags.iter().enumerate().filter(|(at, _)| !found.contains(at));
         let filters = filters.map(|(_, tag)| tag.clone()).collect();
-        (CriterionExplanation { criterion: criterion.clone(), indexes, way }, filters)
+        (CriterionExplanation { criterion: criterion.clone(), indexes, way, holds_events }, filters)
     });
     Ok(explained.collect())
 }

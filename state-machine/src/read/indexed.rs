@@ -30,6 +30,9 @@ const CURSOR_COST: usize = 4;
 /// A cursor ends at a larger row that it does not need.
 const SKIPPED_BYTES_MAX: usize = 4 << 10;
 
+/// Events that are looked up at once while the disk is slow.
+const OVERLAPPED_MAX: usize = 16;
+
 type Take<'t> = &'t mut dyn FnMut(EventKey, Bytes) -> ControlFlow<()>;
 
 /// The next proposal, or the end of the search with the position at which it can go on.
@@ -54,6 +57,8 @@ pub(super) struct IndexedSearch<'s, R: Read + ?Sized> {
     is_exact: bool,
     /// So many neighbours in a row open a cursor. More after each cursor that did not pay.
     neighbours_min: usize,
+    /// Matches that the caller is expected to look at yet. No more events than that are looked up ahead.
+    wanted: usize,
 }
 
 impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
@@ -94,7 +99,13 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
             is_by_all_tags,
             is_exact,
             neighbours_min: 2,
+            wanted: 1,
         }))
+    }
+
+    /// Says that the caller looks at up to `matches`, and not only at the first one.
+    pub(super) fn wanting(self, matches: usize) -> Self {
+        Self { wanted: matches, ..self }
     }
 
     /// Gives `take` the visible matches in the direction of the search. Returns the position of the match at which `take` broke, or
@@ -106,13 +117,55 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
                 Continue(position) => position,
                 Break(end) => return Ok(end),
             };
-            if neighbours >= self.neighbours_min {
+            if let Some(copy) = self.search.copy_of(position).cloned() {
+                assert!(
+                    !cross_check::is_enabled() || self.get(position)?.as_ref() == Some(&copy),
+                    "the copy in an index differs from its event"
+                );
+                (next, neighbours) = (self.offer(position, Some(copy), budget, take)?, 0);
+            } else if neighbours >= self.neighbours_min {
                 (next, neighbours) = (self.follow_neighbours(position, budget, take)?, 0);
             } else {
-                next = self.offer(position, self.get(position)?, budget, take)?;
-                neighbours = if is_neighbour(position, next) { neighbours + 1 } else { 0 };
+                let last;
+                (last, next) = if self.wanted > 1 && self.source.waits_for_disk() {
+                    self.overlap_lookups(position, budget, take)?
+                } else {
+                    (position, self.offer(position, self.get(position)?, budget, take)?)
+                };
+                neighbours = if is_neighbour(last, next) { neighbours + 1 } else { 0 };
             }
         }
+    }
+
+    /// Looks up the event at `first` and the next proposed ones at once, up to one that is cheaper to get: a neighbour, or a copy.
+    /// Gives the last position that was looked up, and what follows it. The proposals spend the budget in their usual order, so
+    /// pages end where they would with single lookups.
+    fn overlap_lookups(
+        &mut self,
+        first: Position,
+        budget: &mut dyn Budget,
+        take: Take<'_>,
+    ) -> Result<(Position, Next), Fault> {
+        let mut positions = vec![first];
+        let mut last = first;
+        let mut next = self.propose(budget)?;
+        while let Continue(position) = next
+            && positions.len() < self.wanted.min(OVERLAPPED_MAX)
+            && !is_neighbour(last, next)
+            && self.search.copy_of(position).is_none()
+        {
+            positions.push(position);
+            last = position;
+            next = self.propose(budget)?;
+        }
+        let key_at = |position: &Position| tables::event_key(&EventKey::at(self.hash, *position));
+        let rows = self.source.get_many(&Vec::from_iter(positions.iter().map(key_at)))?;
+        for (position, row) in positions.into_iter().zip(rows) {
+            if self.give(position, row, take)?.is_break() {
+                return Ok((position, Break(Some(position))));
+            }
+        }
+        Ok((last, next))
     }
 
     /// Reads the events from `first` on with one cursor, while the proposals lie close together. The few rows between them spend no
@@ -170,15 +223,28 @@ impl<'s, R: Read + ?Sized> IndexedSearch<'s, R> {
         budget: &mut dyn Budget,
         take: Take<'_>,
     ) -> Result<Next, Fault> {
+        match self.give(position, row, take)? {
+            Break(()) => Ok(Break(Some(position))),
+            Continue(()) => self.propose(budget),
+        }
+    }
+
+    /// Gives `take` the proposed event if it is a visible match.
+    fn give(
+        &mut self,
+        position: Position,
+        row: Option<Bytes>,
+        take: Take<'_>,
+    ) -> Result<ControlFlow<()>, Fault> {
         let key = EventKey::at(self.hash, position);
         if let Some(value) = row
             && !latest::is_expired(&tables::event_key(&key), &value, self.clock_ms)?
             && self.matches(key, &value)?
-            && take(key, value).is_break()
         {
-            return Ok(Break(Some(position)));
+            self.wanted = self.wanted.saturating_sub(1);
+            return Ok(take(key, value));
         }
-        self.propose(budget)
+        Ok(Continue(()))
     }
 
     fn propose(&mut self, budget: &mut dyn Budget) -> Result<Next, Fault> {

@@ -5,13 +5,14 @@
 
 use std::ops::ControlFlow;
 
+use bytes::Bytes;
 use tidemark_storage::{Direction, EventId, EventKey, ListRange, Position, Read, tables};
 
 use super::{Budget, PreparedQuery, latest};
 use crate::{
     boundary::Boundary,
     fault::Fault,
-    index::{entry, plan::Planner, search::step},
+    index::{entry, held, plan::Planner, search::step},
     seeded,
     stored_event::{self, Event},
 };
@@ -42,15 +43,17 @@ pub(super) fn latest_match(
         return Ok(None);
     };
     let mut is_proven = false;
+    let mut copy = None;
     for criterion in &asked.query().criteria {
         let Some(lists) = planner.covering_lists(criterion) else { return Ok(None) };
         for (list, is_exact) in lists.take(if seeded!(FirstListOnly) { 1 } else { usize::MAX }) {
             // The key of a row names the last of its events, which share a bucket.
             let rows = ListRange { first: entry::key(&list, first), last: entry::key(&list, last) };
             let mut has_later = false;
-            source.scan_list(&rows, Direction::Ascending, &mut |key, _| {
+            source.scan_list(&rows, Direction::Ascending, &mut |key, value| {
                 if observed > after && key == rows.first {
                     is_proven |= is_exact;
+                    copy = held::copy_in(value).map(Bytes::copy_from_slice);
                     return ControlFlow::Continue(());
                 }
                 has_later = true;
@@ -69,7 +72,8 @@ pub(super) fn latest_match(
     }
     let key = EventKey::at(boundary.hash(), observed);
     let physical = tables::event_key(&key);
-    let Some(value) = source.get(&physical)? else { return Ok(None) };
+    let row = if copy.is_some() { copy } else { source.get(&physical)? };
+    let Some(value) = row else { return Ok(None) };
     let expires_at_ms = stored_event::expires_at_ms(&physical, &value)?;
     let is_match = !latest::is_over(expires_at_ms, clock_ms)
         && (is_proven || asked.confirms(&Event::decode(key, value)?));

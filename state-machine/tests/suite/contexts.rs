@@ -261,7 +261,7 @@ impl Run {
             event_id: last.checked_add(1).expect("in range"),
             boundary: BoundaryHash::of(NAME),
             incarnation: EventId::new(1).expect("in range"),
-            definition: IndexDefinition { name: format!("i{}", last.get()), fields, condition: None },
+            definition: IndexDefinition { name: format!("i{}", last.get()), fields, condition: None, holds_events: false },
         }));
         // From this level on, indexes also serve tags by name.
         if self.log.len().is_multiple_of(2) {

@@ -216,7 +216,8 @@ fn definitions() -> impl Strategy<Value = IndexDefinition> {
     let value_type = select(vec![ValueType::Any, ValueType::Any, ValueType::Text, ValueType::Numeric]);
     let condition = prop::option::weighted(0.25, tag().prop_map(|tag| query(&[tag])));
     ("i[0-5]", fields, value_type, condition).prop_map(|(name, fields, value_type, condition)| {
-        let mut definition = IndexDefinition { condition, ..index(&name, &fields) };
+        let holds_events = name.as_str() >= "i3";
+        let mut definition = IndexDefinition { condition, holds_events, ..index(&name, &fields) };
         definition.fields[0].value_type = value_type;
         definition
     })
@@ -280,6 +281,8 @@ proptest! {
         asked in vec(queries(), 12),
     ) {
         let mut run = Run::new();
+        // No index of such a release holds its events.
+        let first = Vec::from_iter(first.into_iter().map(|definition| IndexDefinition { holds_events: false, ..definition }));
         let of_keys = |definition: &IndexDefinition| definition.condition.as_ref().is_none_or(|query| !query.is_extended());
         first.iter().filter(|definition| of_keys(definition)).for_each(|definition| run.step(&Step::Create(definition.clone())));
         while run.replica.fill(100) {}

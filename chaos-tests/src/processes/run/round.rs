@@ -89,7 +89,8 @@ impl Round {
         }
         // They may have to wait until the lease of a node runs out that was there before; saves must not.
         wait_active(client, &name(""), boundaries.len() as u64).await?;
-        for index in crate::workloads::indexes().into_iter().filter(|_| random.random_bool(0.7)) {
+        let holds_events = number % 2 == 1;
+        for index in crate::workloads::indexes(holds_events).into_iter().filter(|_| random.random_bool(0.7)) {
             client.create_index(&decided, index).await?;
         }
         let processes = Processes::new(cluster);

@@ -190,6 +190,7 @@ impl<S: Site> Shop<'_, S> {
         let features = [
             (Feature::Conditions, had_condition),
             (Feature::Indexes, self.setup.indexes.contains(BY_CUSTOMER)),
+            (Feature::HeldEvents, self.has(Feature::HeldEvents) && self.setup.indexes.contains(BY_CUSTOMER)),
             (Feature::Schemas, self.setup.mode != SchemaMode::Off),
             (Feature::Renames, self.newest_release() != Release::Old),
             (Feature::Delays, event.delay_ms.is_some()),

@@ -98,11 +98,19 @@ impl<S: Site> Shop<'_, S> {
             name: name.to_owned(),
             fields: vec![v1::IndexField { json_key: field.stored(release).to_owned(), ..Default::default() }],
             r#where: (name == "partial").then(|| query(filter)),
+            holds_events: self.has(Feature::HeldEvents),
             ..Default::default()
         });
         self.manage(v1::CreateIndexRequest { boundary, definition }).await?;
         self.setup.indexes.insert(name);
-        if name == BY_CUSTOMER { self.touch_all(Feature::Indexes).await } else { Ok(()) }
+        if name != BY_CUSTOMER {
+            return Ok(());
+        }
+        self.touch_all(Feature::Indexes).await?;
+        if self.has(Feature::HeldEvents) {
+            self.record.note(Step::Touched(Feature::HeldEvents));
+        }
+        Ok(())
     }
 
     pub(super) async fn change_retention(&self) -> Done {

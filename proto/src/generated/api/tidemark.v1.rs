@@ -1075,6 +1075,10 @@ pub struct ExplainQueryResponse {
     /// Why a strict boundary would refuse the query as a condition. There this replaces the unseen names and types.
     #[prost(string, tag = "12")]
     pub schema_warning: ::prost::alloc::string::String,
+    /// For people: when an index that holds its events would speed up this query, and what it would cost. Empty if the
+    /// query has one, cannot use one, or if the boundary is small.
+    #[prost(string, tag = "13")]
+    pub lookup_advice: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CriterionPlan {
@@ -1090,6 +1094,9 @@ pub struct CriterionPlan {
     /// The tags that no index finds: they only filter the events that are looked at.
     #[prost(message, repeated, tag = "4")]
     pub filters: ::prost::alloc::vec::Vec<Tag>,
+    /// One of the indexes holds its events, so they are not looked up one by one.
+    #[prost(bool, tag = "5")]
+    pub holds_events: bool,
 }
 /// How fresh the answering node's state was at the read.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6101,6 +6108,10 @@ pub struct IndexDefinition {
     /// Instead of `conditions`: any query of at most 64 tags. Answers use it for what `conditions` with keys cannot say.
     #[prost(message, optional, tag = "5")]
     pub r#where: ::core::option::Option<Query>,
+    /// The index stores a copy of each event, so a context is read with one search. It leaves out an event whose copies
+    /// in it would exceed 8 KiB. Needs feature level 32. A node below that level ignores the field, and returns it unset.
+    #[prost(bool, tag = "6")]
+    pub holds_events: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Index {

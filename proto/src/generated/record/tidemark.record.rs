@@ -958,6 +958,9 @@ pub struct IndexDefinition {
     /// for AND.
     #[prost(message, optional, tag = "3")]
     pub condition: ::core::option::Option<Query>,
+    /// The entries have copies of their events. From feature level 32 on.
+    #[prost(bool, tag = "4")]
+    pub holds_events: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IndexField {

@@ -46,7 +46,12 @@ pub fn create_index(request: &v1::CreateIndexRequest, limits: &Limits) -> Result
     let condition = condition(definition, limits)?;
     let conditions = condition.iter().flat_map(|query| &query.criteria).flat_map(|criterion| &criterion.tags);
     size("conditions of one index", conditions.count() as u64, CONDITIONS_MAX as u64)?;
-    let definition = IndexDefinition { name: definition.name.clone(), fields, condition };
+    let definition = IndexDefinition {
+        name: definition.name.clone(),
+        fields,
+        condition,
+        holds_events: definition.holds_events,
+    };
     definition.check().map_err(|error| field.invalid(error.to_string()))?;
     Ok(definition)
 }

@@ -65,6 +65,7 @@ fn fill(run: &mut Run, lives: &[&BoundaryLife]) {
                 name: "by_label".into(),
                 fields: vec![IndexField { key: "label".into(), value_type: ValueType::Any }],
                 condition: None,
+                holds_events: true,
             },
         };
         match run.apply(&Command::CreateIndex(create)) {

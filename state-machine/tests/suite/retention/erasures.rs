@@ -211,8 +211,13 @@ impl History {
         let (keys, condition) = which.get(&all).clone();
         let fields =
             keys.iter().map(|key| IndexField { key: (*key).into(), value_type: ValueType::Any }).collect();
-        let definition =
-            IndexDefinition { name: format!("by_{}", which.index(all.len())), fields, condition };
+        let holds_events = which.index(2 * all.len()) % 2 == 1;
+        let definition = IndexDefinition {
+            name: format!("by_{}", which.index(all.len())),
+            fields,
+            condition,
+            holds_events,
+        };
         self.run.apply(&Command::CreateIndex(CreateIndex {
             time_ms: self.run.time_ms,
             event_id: self.run.next_id(),
@@ -456,6 +461,8 @@ fn the_histories_find_each_seeded_fault_of_erasure() {
         (EntryHandedToErased, "an erased value remains"),
         (EventsBeforeContexts, "an erased value remains"),
         (OnePlanOnly, "an erased value remains"),
+        (ErasureKeepsCopy, "an erased value remains"),
+        (CopyOutlivesEvent, "the copy in an index differs"),
     ] {
         let (_planted, mut runner) = (fault.plant(), TestRunner::deterministic());
         let found = (0..1_000).position(|_| {

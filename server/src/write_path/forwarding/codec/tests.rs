@@ -28,7 +28,7 @@ fn billing() -> GroupLife {
 
 fn index() -> IndexDefinition {
     let fields = vec![IndexField { key: "amount".to_owned(), value_type: ValueType::Numeric }];
-    IndexDefinition { name: "by_amount".to_owned(), fields, condition: None }
+    IndexDefinition { name: "by_amount".to_owned(), fields, condition: None, holds_events: true }
 }
 
 fn received(answer: Result<WriteAnswer, ApiError>) -> Result<WriteAnswer, SubmitError> {
