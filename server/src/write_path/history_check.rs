@@ -17,7 +17,8 @@ use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection,
     command::AppendRequest,
-    read::{HistoryCheck, fields_to_index},
+    context::CheckedHistory,
+    read::{HistoryCheck, RememberedReads, fields_to_index},
     seeded,
 };
 use tokio::time::Instant;
@@ -38,6 +39,9 @@ pub(crate) use costly::CostlyConditions;
 /// How long a save that this leader cannot check without its indexes waits for another leader.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A read stands in for a check only up to so many events later. Apply would take longer for more of them than the check does.
+const EVENTS_SINCE_READ_MAX: u64 = 1_024;
+
 /// Bounds of the check; see `limits` and `sequencer` in the configuration.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -55,6 +59,7 @@ pub(super) struct HistoryChecker {
     sequencer: Sequencer,
     admission: Admission,
     pub(super) lanes: Arc<Lanes>,
+    pub(super) remembered_reads: Arc<RememberedReads>,
 }
 
 impl HistoryChecker {
@@ -66,7 +71,7 @@ impl HistoryChecker {
     ) -> Self {
         let lanes = Lanes::start(&raft, environment, &sequencer, options);
         let admission = Admission::new(sequencer.pipeline_events());
-        Self { raft, sequencer, admission, lanes }
+        Self { raft, sequencer, admission, lanes, remembered_reads: Arc::default() }
     }
 
     /// Saves that wait to be admitted to their check.
@@ -85,8 +90,9 @@ impl HistoryChecker {
         let (arrived_at, mut admitted, mut confirmed) = (Instant::now(), None, false);
         // Set once the save has been through the queue.
         let mut place = None;
-        // The long lane has just found that the context holds.
+        // The long lane or a remembered read has just shown that the context holds.
         let mut holds = false;
+        let mut is_first_attempt = true;
         while Instant::now() < deadline {
             // Before the room in the queue: saves that held it while they wait here could lock the admitted ones out.
             if admitted.is_none() && !holds {
@@ -95,6 +101,11 @@ impl HistoryChecker {
             }
             let (attempt, waiting) =
                 self.sequencer.attempt(append_size(&request), place, &mut turn, deadline).await?;
+            if std::mem::take(&mut is_first_attempt)
+                && let Some(checked) = self.check_by_read(&request)
+            {
+                (holds, Arc::make_mut(&mut request).checked) = (true, Some(checked));
+            }
             if std::mem::take(&mut holds) {
                 self.sequencer.send(WriteRequest::Append(Arc::clone(&request)), attempt);
             } else {
@@ -155,6 +166,14 @@ impl HistoryChecker {
             (confirmed, Arc::make_mut(&mut request).checked) = (true, None);
         }
         Err(SubmitError::Expired)
+    }
+
+    /// What the check of `request` would have found in the view of a recent read of the same queries.
+    fn check_by_read(&self, request: &AppendRequest) -> Option<CheckedHistory> {
+        let checked = self.remembered_reads.take_check(request)?;
+        let last_event_id = self.raft.progress().borrow().last_event_id;
+        let events_since = last_event_id.saturating_sub(checked.frontier.prepare_position as u64);
+        (events_since <= EVENTS_SINCE_READ_MAX).then_some(checked)
     }
 
     async fn over_budget(

@@ -31,10 +31,12 @@ pub use sequencer::{Options as SequencerOptions, Sequencer, SequencerStats, Unst
 
 use std::sync::Arc;
 
-use tidemark_raft::{Handle, environment::Environment};
+use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tidemark_state_machine::{
-    AppendOutcome, AppendRejection, catalog::archive::ArchiveState, command::AppendRequest,
-    read::HistoryCheck,
+    AppendOutcome, AppendRejection,
+    catalog::archive::ArchiveState,
+    command::AppendRequest,
+    read::{HistoryCheck, RememberedReads},
 };
 use tokio::{sync::watch, time::Instant};
 
@@ -129,6 +131,12 @@ impl WritePath {
         + 'static,
     ) -> Option<T> {
         self.inner.history.lanes.search_long(search).await
+    }
+
+    /// Where reads leave what they have found for the checks of saves. Nothing unless this node leads: no other one checks saves.
+    pub(crate) fn remembered_reads(&self) -> Option<Arc<RememberedReads>> {
+        let leads = matches!(*self.inner.raft.leadership().borrow(), Leadership::Ready { .. });
+        leads.then(|| Arc::clone(&self.inner.history.remembered_reads))
     }
 
     /// The conditions whose checks were costly on this node.

@@ -75,6 +75,11 @@ impl PreparedQuery {
         Self { until, ..self }
     }
 
+    /// Whether searches end before the newest event.
+    pub(super) fn ends_early(&self) -> bool {
+        self.until.is_some()
+    }
+
     /// The query.
     pub fn query(&self) -> &Query {
         self.query.get()

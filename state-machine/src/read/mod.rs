@@ -13,6 +13,7 @@ mod first_visible;
 mod history_check;
 mod indexed;
 pub(crate) mod latest;
+mod remembered;
 mod times;
 mod together;
 mod unchanged;
@@ -48,6 +49,7 @@ pub use explain::{AccessPath, CriterionExplanation, explain, explain_with_filter
 pub use first_visible::FirstVisiblePositions;
 pub use history_check::{HistoryCheck, HistoryView, check_history};
 pub use latest::{Latest, PreparedQuery, fields_to_index, latest_match, latest_matches};
+pub use remembered::RememberedReads;
 pub use times::{first_since, happened_at_ms};
 pub use together::check_together;
 pub use unseen::{UnseenNames, unseen_names};

@@ -1,6 +1,8 @@
 //! Random histories of conditional saves: whatever is batched together and however old the state is that a save was
 //! checked on, outcomes are those of one save after another against a naive list of events.
 
+mod remembered_reads;
+
 use std::{num::NonZeroU64, sync::Arc};
 
 use proptest::{collection::vec, prelude::*, sample::Index};
@@ -14,7 +16,7 @@ use tidemark_state_machine::{
         FEATURE_LEVEL_NAMES, FloorAdvance, RaiseFeatureLevel, RemoveSettled, Tick,
     },
     query::{Comparison, Criterion, Operator, Predicate, Query, Tag},
-    read::{self, HistoryCheck, Unlimited, check_history},
+    read::{self, HistoryCheck, RememberedReads, Unlimited, check_history},
 };
 use tidemark_storage::{BoundaryHash, Bucket, EventId, EventKey, Position, Snapshot};
 
@@ -206,6 +208,8 @@ pub struct Run {
     conflicts: usize,
     /// What everything has to be settled by before it is removed.
     group: Option<GroupLife>,
+    /// If there are any, they stand in for checks where they can.
+    pub remembered: Option<RememberedReads>,
 }
 
 impl Run {
@@ -229,6 +233,7 @@ impl Run {
             accepted: Vec::new(),
             conflicts: 0,
             group: None,
+            remembered: None,
         }
     }
 
@@ -261,7 +266,12 @@ impl Run {
             event_id: last.checked_add(1).expect("in range"),
             boundary: BoundaryHash::of(NAME),
             incarnation: EventId::new(1).expect("in range"),
-            definition: IndexDefinition { name: format!("i{}", last.get()), fields, condition: None, holds_events: false },
+            definition: IndexDefinition {
+                name: format!("i{}", last.get()),
+                fields,
+                condition: None,
+                holds_events: last.get() % 2 == 0,
+            },
         }));
         // From this level on, indexes also serve tags by name.
         if self.log.len().is_multiple_of(2) {
@@ -360,7 +370,10 @@ impl Run {
             tracking: None,
         };
         let found = check_history(&**state, &request, &mut Unlimited).expect("readable");
-        let HistoryCheck::Holds(checked) = found else { return None };
+        let checked = match (self.check_by_reads(save, &request), found) {
+            (Some(checked), _) | (None, HistoryCheck::Holds(checked)) => checked,
+            (None, _) => return None,
+        };
         // A leader whose tail has grown checks again, from where it was.
         request.checked = Some(checked);
         if save.age % 2 == 1 {

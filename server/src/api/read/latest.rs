@@ -7,7 +7,7 @@ use tidemark_proto::{ApiError, READ_STREAM_REQUEST_BYTES_MAX, v1};
 use tidemark_state_machine::{
     Boundary, Fault,
     index::unfinished_index,
-    read::{self, Latest, PreparedQuery},
+    read::{self, Latest, PreparedQuery, RememberedReads},
 };
 use tidemark_storage::{Position, Snapshot};
 use tokio::time::Instant;
@@ -20,6 +20,9 @@ use crate::{
     scan_budget::ScanBudget,
 };
 
+/// Keys that a request may have looked at for its matches to be remembered. An indexed criterion takes two.
+const REMEMBERED_KEYS_MAX: u64 = 64;
+
 /// A request after its checks.
 struct Search {
     boundary: String,
@@ -29,6 +32,8 @@ struct Search {
     asked: Vec<PreparedQuery>,
     from_index: usize,
     size: PageSize,
+    /// The save of a decision may follow, and its check would repeat this search.
+    remembered: Option<Arc<RememberedReads>>,
 }
 
 /// The response without its read state, or the index of the criterion at which the search had to end.
@@ -103,6 +108,7 @@ impl Api {
             asked: valid.queries.into_iter().map(|query| PreparedQuery::new(query).until(until)).collect(),
             from_index: request.from_index as usize,
             size: self.page_size(request.count),
+            remembered: self.router.write_path().remembered_reads(),
         }))
     }
 
@@ -141,8 +147,14 @@ impl Search {
         let clock_ms = read::clock_ms(snapshot)?;
         let (mut results, mut page_bytes, mut context) = (Vec::new(), 0, Position::NONE);
         for (index, asked) in self.asked.iter().enumerate() {
-            let event = match read::latest_match(snapshot, boundary, asked, Position::NONE, clock_ms, budget)?
+            let found = read::latest_match(snapshot, boundary, asked, Position::NONE, clock_ms, budget)?;
+            // A long search is left to the check, which has its own limits and reports costly conditions.
+            if let Some(remembered) =
+                self.remembered.as_ref().filter(|_| budget.keys() <= REMEMBERED_KEYS_MAX)
             {
+                remembered.remember(snapshot, boundary, asked, &found)?;
+            }
+            let event = match found {
                 Latest::Found(event) => {
                     context = context.max(event.position());
                     Some(event::to_message(*event)?)
