@@ -2292,6 +2292,9 @@ type ExplainQueryResponse struct {
 	NearestTypes []string `protobuf:"bytes,11,rep,name=nearest_types,json=nearestTypes,proto3" json:"nearest_types,omitempty"`
 	// Why a strict boundary would refuse the query as a condition. There this replaces the unseen names and types.
 	SchemaWarning string `protobuf:"bytes,12,opt,name=schema_warning,json=schemaWarning,proto3" json:"schema_warning,omitempty"`
+	// For people: when an index that holds its events would speed up this query, and what it would cost. Empty if the
+	// query has one, cannot use one, or if the boundary is small.
+	LookupAdvice  string `protobuf:"bytes,13,opt,name=lookup_advice,json=lookupAdvice,proto3" json:"lookup_advice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2410,6 +2413,13 @@ func (x *ExplainQueryResponse) GetSchemaWarning() string {
 	return ""
 }
 
+func (x *ExplainQueryResponse) GetLookupAdvice() string {
+	if x != nil {
+		return x.LookupAdvice
+	}
+	return ""
+}
+
 type CriterionPlan struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Criterion *Criterion             `protobuf:"bytes,1,opt,name=criterion,proto3" json:"criterion,omitempty"`
@@ -2419,7 +2429,9 @@ type CriterionPlan struct {
 	// A description of the plan, for people.
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
 	// The tags that no index finds: they only filter the events that are looked at.
-	Filters       []*Tag `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
+	Filters []*Tag `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
+	// One of the indexes holds its events, so they are not looked up one by one.
+	HoldsEvents   bool `protobuf:"varint,5,opt,name=holds_events,json=holdsEvents,proto3" json:"holds_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2480,6 +2492,13 @@ func (x *CriterionPlan) GetFilters() []*Tag {
 		return x.Filters
 	}
 	return nil
+}
+
+func (x *CriterionPlan) GetHoldsEvents() bool {
+	if x != nil {
+		return x.HoldsEvents
+	}
+	return false
 }
 
 // How fresh the answering node's state was at the read.
@@ -3219,7 +3238,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\vconsistency\x18\x03 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\x12\x1d\n" +
 	"\n" +
 	"from_index\x18\x04 \x01(\rR\tfromIndex\x12\x14\n" +
-	"\x05count\x18\x05 \x01(\rR\x05count\"\x8e\x04\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\"\xb3\x04\n" +
 	"\x14ExplainQueryResponse\x120\n" +
 	"\x05plans\x18\x01 \x03(\v2\x1a.tidemark.v1.CriterionPlanR\x05plans\x12#\n" +
 	"\rkeys_examined\x18\x02 \x01(\x04R\fkeysExamined\x12'\n" +
@@ -3235,12 +3254,14 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\funseen_types\x18\n" +
 	" \x03(\tR\vunseenTypes\x12#\n" +
 	"\rnearest_types\x18\v \x03(\tR\fnearestTypes\x12%\n" +
-	"\x0eschema_warning\x18\f \x01(\tR\rschemaWarning\"\xad\x01\n" +
+	"\x0eschema_warning\x18\f \x01(\tR\rschemaWarning\x12#\n" +
+	"\rlookup_advice\x18\r \x01(\tR\flookupAdvice\"\xd0\x01\n" +
 	"\rCriterionPlan\x124\n" +
 	"\tcriterion\x18\x01 \x01(\v2\x16.tidemark.v1.CriterionR\tcriterion\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\tR\aindexes\x12 \n" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12*\n" +
-	"\afilters\x18\x04 \x03(\v2\x10.tidemark.v1.TagR\afilters\"\xa0\x04\n" +
+	"\afilters\x18\x04 \x03(\v2\x10.tidemark.v1.TagR\afilters\x12!\n" +
+	"\fholds_events\x18\x05 \x01(\bR\vholdsEvents\"\xa0\x04\n" +
 	"\tReadState\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12(\n" +

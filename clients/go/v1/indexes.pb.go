@@ -245,7 +245,10 @@ type IndexDefinition struct {
 	Conditions          []*Tag              `protobuf:"bytes,3,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	ConditionCombinator ConditionCombinator `protobuf:"varint,4,opt,name=condition_combinator,json=conditionCombinator,proto3,enum=tidemark.v1.ConditionCombinator" json:"condition_combinator,omitempty"`
 	// Instead of `conditions`: any query of at most 64 tags. Answers use it for what `conditions` with keys cannot say.
-	Where         *Query `protobuf:"bytes,5,opt,name=where,proto3" json:"where,omitempty"`
+	Where *Query `protobuf:"bytes,5,opt,name=where,proto3" json:"where,omitempty"`
+	// The index stores a copy of each event, so a context is read with one search. It leaves out an event whose copies
+	// in it would exceed 8 KiB. Needs feature level 32. A node below that level ignores the field, and returns it unset.
+	HoldsEvents   bool `protobuf:"varint,6,opt,name=holds_events,json=holdsEvents,proto3" json:"holds_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -313,6 +316,13 @@ func (x *IndexDefinition) GetWhere() *Query {
 		return x.Where
 	}
 	return nil
+}
+
+func (x *IndexDefinition) GetHoldsEvents() bool {
+	if x != nil {
+		return x.HoldsEvents
+	}
+	return false
 }
 
 type Index struct {
@@ -817,7 +827,7 @@ const file_tidemark_v1_indexes_proto_rawDesc = "" +
 	"IndexField\x12\x19\n" +
 	"\bjson_key\x18\x01 \x01(\tR\ajsonKey\x12:\n" +
 	"\n" +
-	"value_type\x18\x02 \x01(\x0e2\x1b.tidemark.v1.IndexValueTypeR\tvalueType\"\x87\x02\n" +
+	"value_type\x18\x02 \x01(\x0e2\x1b.tidemark.v1.IndexValueTypeR\tvalueType\"\xaa\x02\n" +
 	"\x0fIndexDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x06fields\x18\x02 \x03(\v2\x17.tidemark.v1.IndexFieldR\x06fields\x120\n" +
@@ -825,7 +835,8 @@ const file_tidemark_v1_indexes_proto_rawDesc = "" +
 	"conditions\x18\x03 \x03(\v2\x10.tidemark.v1.TagR\n" +
 	"conditions\x12S\n" +
 	"\x14condition_combinator\x18\x04 \x01(\x0e2 .tidemark.v1.ConditionCombinatorR\x13conditionCombinator\x12(\n" +
-	"\x05where\x18\x05 \x01(\v2\x12.tidemark.v1.QueryR\x05where\"\x8b\x02\n" +
+	"\x05where\x18\x05 \x01(\v2\x12.tidemark.v1.QueryR\x05where\x12!\n" +
+	"\fholds_events\x18\x06 \x01(\bR\vholdsEvents\"\x8b\x02\n" +
 	"\x05Index\x12<\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x1c.tidemark.v1.IndexDefinitionR\n" +

@@ -60,8 +60,10 @@ def test_indexes(client, boundary):
     client.create_index(boundary, "large", "@type", "n", where="n>1")
     [index] = client.indexes(boundary)
     assert [field.json_key for field in index.definition.fields] == ["__eventType", "n"]
+    assert not index.definition.holds_events
     client.drop_index(boundary, "large")
     assert client.indexes(boundary) == []
+    assert client.create_index(boundary, "holding", "n", holds_events=True).definition.holds_events
 
 
 def test_schedules(client, boundary, monkeypatch):

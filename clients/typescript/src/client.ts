@@ -248,18 +248,22 @@ export class Client implements AsyncDisposable {
     return checkModels(this, boundary, models, options);
   }
 
-  /** Creates an index of the events that match `where`, or of all. Nodes build it in the background. */
+  /**
+   * Creates an index of the events that match `where`, or of all. Nodes build it in the background. With `holdsEvents`,
+   * the index stores a copy of each event, so that a context is read with one search.
+   */
   async createIndex(
     boundary: string,
     name: string,
     fields: readonly string[],
-    options: CallOptions & { where?: QueryLike } = {},
+    options: CallOptions & { where?: QueryLike; holdsEvents?: boolean } = {},
   ): Promise<v1.Index> {
     const keys = fields.map((field) => {
       const stored = storedName(options.where, field, "an index");
       return { jsonKey: stored === field ? storeNameOf(field) : stored };
     });
-    const definition = { name, fields: keys, where: optionalQueryMessage(options.where) };
+    const holdsEvents = options.holdsEvents ?? false;
+    const definition = { name, fields: keys, where: optionalQueryMessage(options.where), holdsEvents };
     return (await this.call(v1.Indexes.method.createIndex, { boundary, definition }, options)).index as v1.Index;
   }
 

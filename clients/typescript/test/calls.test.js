@@ -51,8 +51,11 @@ test("indexes", async (t) => {
   await client.createIndex(boundary, "large", ["@type", "n"], { where: "n>1" });
   const [{ definition }] = await client.indexes(boundary);
   assert.equal(definition.fields.map(({ jsonKey }) => jsonKey).join(), "__eventType,n");
+  assert.equal(definition.holdsEvents, false);
   await client.dropIndex(boundary, "large");
   assert.deepEqual(await client.indexes(boundary), []);
+  const holding = await client.createIndex(boundary, "holding", ["n"], { holdsEvents: true });
+  assert.equal(holding.definition.holdsEvents, true);
 });
 
 test("schedules", async (t) => {

@@ -271,14 +271,17 @@ class AsyncClient(AsyncCalls):
             findings += await undecodable(self, boundary, select(cls))
         return findings
 
-    async def create_index(self, boundary: str, name: str, *fields: str, where: QueryLike | None = None) -> v1.Index:
+    async def create_index(
+        self, boundary: str, name: str, *fields: str, where: QueryLike | None = None, holds_events: bool = False
+    ) -> v1.Index:
         """Creates an index of the events that match `where`, or of all. Nodes build it in the background.
 
-        With a selection as `where`, the fields may have their names in the code.
+        With a selection as `where`, the fields may have their names in the code. With `holds_events`, the index
+        stores a copy of each event, so that a context is read with one search.
         """
         stored = {field: stored_name(where, field, "an index") for field in fields}
         keys = [tag(field)._name if stored[field] == field else stored[field] for field in fields]
-        return await create_index(self, boundary, name, keys, optional_query_message(where))
+        return await create_index(self, boundary, name, keys, optional_query_message(where), holds_events=holds_events)
 
     async def indexes(self, boundary: str) -> list[v1.Index]:
         """Lists the indexes by name, without the built-in ones."""

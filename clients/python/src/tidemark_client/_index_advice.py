@@ -62,9 +62,16 @@ async def ensure_indexes(client: AsyncCalls, boundary: str, queries: Iterable[Qu
 
 
 async def create_index(
-    client: AsyncCalls, boundary: str, name: str, fields: Iterable[str], where: v1.Query | None = None
+    client: AsyncCalls,
+    boundary: str,
+    name: str,
+    fields: Iterable[str],
+    where: v1.Query | None = None,
+    *,
+    holds_events: bool = False,
 ) -> v1.Index:
-    definition = v1.IndexDefinition(name=name, fields=[v1.IndexField(json_key=key) for key in fields], where=where)
+    indexed = [v1.IndexField(json_key=key) for key in fields]
+    definition = v1.IndexDefinition(name=name, fields=indexed, where=where, holds_events=holds_events)
     request = v1.CreateIndexRequest(boundary=boundary, definition=definition)
     return (await client.call("Indexes.CreateIndex", request)).index
 

@@ -393,7 +393,7 @@ class ExplainQueryRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., from_index: _Optional[int] = ..., count: _Optional[int] = ...) -> None: ...
 
 class ExplainQueryResponse(_message.Message):
-    __slots__ = ("plans", "keys_examined", "budget_exceeded", "latest_position", "advised_fields", "read_state", "next_index", "unseen_fields", "nearest_fields", "unseen_types", "nearest_types", "schema_warning")
+    __slots__ = ("plans", "keys_examined", "budget_exceeded", "latest_position", "advised_fields", "read_state", "next_index", "unseen_fields", "nearest_fields", "unseen_types", "nearest_types", "schema_warning", "lookup_advice")
     PLANS_FIELD_NUMBER: _ClassVar[int]
     KEYS_EXAMINED_FIELD_NUMBER: _ClassVar[int]
     BUDGET_EXCEEDED_FIELD_NUMBER: _ClassVar[int]
@@ -406,6 +406,7 @@ class ExplainQueryResponse(_message.Message):
     UNSEEN_TYPES_FIELD_NUMBER: _ClassVar[int]
     NEAREST_TYPES_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_WARNING_FIELD_NUMBER: _ClassVar[int]
+    LOOKUP_ADVICE_FIELD_NUMBER: _ClassVar[int]
     plans: _containers.RepeatedCompositeFieldContainer[CriterionPlan]
     keys_examined: int
     budget_exceeded: bool
@@ -418,19 +419,22 @@ class ExplainQueryResponse(_message.Message):
     unseen_types: _containers.RepeatedScalarFieldContainer[str]
     nearest_types: _containers.RepeatedScalarFieldContainer[str]
     schema_warning: str
-    def __init__(self, plans: _Optional[_Iterable[_Union[CriterionPlan, _Mapping]]] = ..., keys_examined: _Optional[int] = ..., budget_exceeded: bool = ..., latest_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., advised_fields: _Optional[_Iterable[str]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., unseen_fields: _Optional[_Iterable[str]] = ..., nearest_fields: _Optional[_Iterable[str]] = ..., unseen_types: _Optional[_Iterable[str]] = ..., nearest_types: _Optional[_Iterable[str]] = ..., schema_warning: _Optional[str] = ...) -> None: ...
+    lookup_advice: str
+    def __init__(self, plans: _Optional[_Iterable[_Union[CriterionPlan, _Mapping]]] = ..., keys_examined: _Optional[int] = ..., budget_exceeded: bool = ..., latest_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., advised_fields: _Optional[_Iterable[str]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., unseen_fields: _Optional[_Iterable[str]] = ..., nearest_fields: _Optional[_Iterable[str]] = ..., unseen_types: _Optional[_Iterable[str]] = ..., nearest_types: _Optional[_Iterable[str]] = ..., schema_warning: _Optional[str] = ..., lookup_advice: _Optional[str] = ...) -> None: ...
 
 class CriterionPlan(_message.Message):
-    __slots__ = ("criterion", "indexes", "description", "filters")
+    __slots__ = ("criterion", "indexes", "description", "filters", "holds_events")
     CRITERION_FIELD_NUMBER: _ClassVar[int]
     INDEXES_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     FILTERS_FIELD_NUMBER: _ClassVar[int]
+    HOLDS_EVENTS_FIELD_NUMBER: _ClassVar[int]
     criterion: _types_pb2.Criterion
     indexes: _containers.RepeatedScalarFieldContainer[str]
     description: str
     filters: _containers.RepeatedCompositeFieldContainer[_types_pb2.Tag]
-    def __init__(self, criterion: _Optional[_Union[_types_pb2.Criterion, _Mapping]] = ..., indexes: _Optional[_Iterable[str]] = ..., description: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ...) -> None: ...
+    holds_events: bool
+    def __init__(self, criterion: _Optional[_Union[_types_pb2.Criterion, _Mapping]] = ..., indexes: _Optional[_Iterable[str]] = ..., description: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ..., holds_events: bool = ...) -> None: ...
 
 class ReadState(_message.Message):
     __slots__ = ("node_id", "applied_index", "applied_event_id", "clock_ms", "leader_contact_ms", "head_position", "removed_to", "incarnation", "erased_id", "cluster_digest", "view_token")

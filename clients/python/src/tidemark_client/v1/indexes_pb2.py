@@ -26,41 +26,41 @@ from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__
 from tidemark_client.v1 import types_pb2 as tidemark_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19tidemark/v1/indexes.proto\x12\x0btidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17tidemark/v1/types.proto\"O\n\nIndexField\x12\x10\n\x08json_key\x18\x01 \x01(\t\x12/\n\nvalue_type\x18\x02 \x01(\x0e\x32\x1b.tidemark.v1.IndexValueType\"\xd1\x01\n\x0fIndexDefinition\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\'\n\x06\x66ields\x18\x02 \x03(\x0b\x32\x17.tidemark.v1.IndexField\x12$\n\nconditions\x18\x03 \x03(\x0b\x32\x10.tidemark.v1.Tag\x12>\n\x14\x63ondition_combinator\x18\x04 \x01(\x0e\x32 .tidemark.v1.ConditionCombinator\x12!\n\x05where\x18\x05 \x01(\x0b\x32\x12.tidemark.v1.Query\"\xcc\x01\n\x05Index\x12\x30\n\ndefinition\x18\x01 \x01(\x0b\x32\x1c.tidemark.v1.IndexDefinition\x12\x10\n\x08\x62uilt_in\x18\x02 \x01(\x08\x12.\n\ncreated_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12&\n\x05state\x18\x04 \x01(\x0e\x32\x17.tidemark.v1.IndexState\x12\x16\n\x0e\x65vents_scanned\x18\x05 \x01(\x04\x12\x0f\n\x07percent\x18\x06 \x01(\r\"X\n\x12\x43reateIndexRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x30\n\ndefinition\x18\x02 \x01(\x0b\x32\x1c.tidemark.v1.IndexDefinition\"8\n\x13\x43reateIndexResponse\x12!\n\x05index\x18\x01 \x01(\x0b\x32\x12.tidemark.v1.Index\"2\n\x10\x44ropIndexRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x13\n\x11\x44ropIndexResponse\"1\n\x0fGetIndexRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"5\n\x10GetIndexResponse\x12!\n\x05index\x18\x01 \x01(\x0b\x32\x12.tidemark.v1.Index\"b\n\x12ListIndexesRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x18\n\x10include_built_in\x18\x02 \x01(\x08\x12\x11\n\tfrom_name\x18\x03 \x01(\t\x12\r\n\x05\x63ount\x18\x04 \x01(\r\"M\n\x13ListIndexesResponse\x12#\n\x07indexes\x18\x01 \x03(\x0b\x32\x12.tidemark.v1.Index\x12\x11\n\tnext_name\x18\x02 \x01(\t*\xc5\x01\n\x0eIndexValueType\x12 \n\x1cINDEX_VALUE_TYPE_UNSPECIFIED\x10\x00\x12\x19\n\x15INDEX_VALUE_TYPE_TEXT\x10\x01\x12\x1c\n\x18INDEX_VALUE_TYPE_NUMERIC\x10\x02\x12\x1c\n\x18INDEX_VALUE_TYPE_BOOLEAN\x10\x03\x12 \n\x1cINDEX_VALUE_TYPE_TIMESTAMPTZ\x10\x04\x12\x18\n\x14INDEX_VALUE_TYPE_ANY\x10\x05*v\n\x13\x43onditionCombinator\x12$\n CONDITION_COMBINATOR_UNSPECIFIED\x10\x00\x12\x1c\n\x18\x43ONDITION_COMBINATOR_AND\x10\x01\x12\x1b\n\x17\x43ONDITION_COMBINATOR_OR\x10\x02*Z\n\nIndexState\x12\x1b\n\x17INDEX_STATE_UNSPECIFIED\x10\x00\x12\x18\n\x14INDEX_STATE_BUILDING\x10\x01\x12\x15\n\x11INDEX_STATE_READY\x10\x02\x32\xc2\x02\n\x07Indexes\x12P\n\x0b\x43reateIndex\x12\x1f.tidemark.v1.CreateIndexRequest\x1a .tidemark.v1.CreateIndexResponse\x12J\n\tDropIndex\x12\x1d.tidemark.v1.DropIndexRequest\x1a\x1e.tidemark.v1.DropIndexResponse\x12G\n\x08GetIndex\x12\x1c.tidemark.v1.GetIndexRequest\x1a\x1d.tidemark.v1.GetIndexResponse\x12P\n\x0bListIndexes\x12\x1f.tidemark.v1.ListIndexesRequest\x1a .tidemark.v1.ListIndexesResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19tidemark/v1/indexes.proto\x12\x0btidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17tidemark/v1/types.proto\"O\n\nIndexField\x12\x10\n\x08json_key\x18\x01 \x01(\t\x12/\n\nvalue_type\x18\x02 \x01(\x0e\x32\x1b.tidemark.v1.IndexValueType\"\xe7\x01\n\x0fIndexDefinition\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\'\n\x06\x66ields\x18\x02 \x03(\x0b\x32\x17.tidemark.v1.IndexField\x12$\n\nconditions\x18\x03 \x03(\x0b\x32\x10.tidemark.v1.Tag\x12>\n\x14\x63ondition_combinator\x18\x04 \x01(\x0e\x32 .tidemark.v1.ConditionCombinator\x12!\n\x05where\x18\x05 \x01(\x0b\x32\x12.tidemark.v1.Query\x12\x14\n\x0cholds_events\x18\x06 \x01(\x08\"\xcc\x01\n\x05Index\x12\x30\n\ndefinition\x18\x01 \x01(\x0b\x32\x1c.tidemark.v1.IndexDefinition\x12\x10\n\x08\x62uilt_in\x18\x02 \x01(\x08\x12.\n\ncreated_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12&\n\x05state\x18\x04 \x01(\x0e\x32\x17.tidemark.v1.IndexState\x12\x16\n\x0e\x65vents_scanned\x18\x05 \x01(\x04\x12\x0f\n\x07percent\x18\x06 \x01(\r\"X\n\x12\x43reateIndexRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x30\n\ndefinition\x18\x02 \x01(\x0b\x32\x1c.tidemark.v1.IndexDefinition\"8\n\x13\x43reateIndexResponse\x12!\n\x05index\x18\x01 \x01(\x0b\x32\x12.tidemark.v1.Index\"2\n\x10\x44ropIndexRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\x13\n\x11\x44ropIndexResponse\"1\n\x0fGetIndexRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"5\n\x10GetIndexResponse\x12!\n\x05index\x18\x01 \x01(\x0b\x32\x12.tidemark.v1.Index\"b\n\x12ListIndexesRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x18\n\x10include_built_in\x18\x02 \x01(\x08\x12\x11\n\tfrom_name\x18\x03 \x01(\t\x12\r\n\x05\x63ount\x18\x04 \x01(\r\"M\n\x13ListIndexesResponse\x12#\n\x07indexes\x18\x01 \x03(\x0b\x32\x12.tidemark.v1.Index\x12\x11\n\tnext_name\x18\x02 \x01(\t*\xc5\x01\n\x0eIndexValueType\x12 \n\x1cINDEX_VALUE_TYPE_UNSPECIFIED\x10\x00\x12\x19\n\x15INDEX_VALUE_TYPE_TEXT\x10\x01\x12\x1c\n\x18INDEX_VALUE_TYPE_NUMERIC\x10\x02\x12\x1c\n\x18INDEX_VALUE_TYPE_BOOLEAN\x10\x03\x12 \n\x1cINDEX_VALUE_TYPE_TIMESTAMPTZ\x10\x04\x12\x18\n\x14INDEX_VALUE_TYPE_ANY\x10\x05*v\n\x13\x43onditionCombinator\x12$\n CONDITION_COMBINATOR_UNSPECIFIED\x10\x00\x12\x1c\n\x18\x43ONDITION_COMBINATOR_AND\x10\x01\x12\x1b\n\x17\x43ONDITION_COMBINATOR_OR\x10\x02*Z\n\nIndexState\x12\x1b\n\x17INDEX_STATE_UNSPECIFIED\x10\x00\x12\x18\n\x14INDEX_STATE_BUILDING\x10\x01\x12\x15\n\x11INDEX_STATE_READY\x10\x02\x32\xc2\x02\n\x07Indexes\x12P\n\x0b\x43reateIndex\x12\x1f.tidemark.v1.CreateIndexRequest\x1a .tidemark.v1.CreateIndexResponse\x12J\n\tDropIndex\x12\x1d.tidemark.v1.DropIndexRequest\x1a\x1e.tidemark.v1.DropIndexResponse\x12G\n\x08GetIndex\x12\x1c.tidemark.v1.GetIndexRequest\x1a\x1d.tidemark.v1.GetIndexResponse\x12P\n\x0bListIndexes\x12\x1f.tidemark.v1.ListIndexesRequest\x1a .tidemark.v1.ListIndexesResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'tidemark_client.v1.indexes_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_INDEXVALUETYPE']._serialized_start=1107
-  _globals['_INDEXVALUETYPE']._serialized_end=1304
-  _globals['_CONDITIONCOMBINATOR']._serialized_start=1306
-  _globals['_CONDITIONCOMBINATOR']._serialized_end=1424
-  _globals['_INDEXSTATE']._serialized_start=1426
-  _globals['_INDEXSTATE']._serialized_end=1516
+  _globals['_INDEXVALUETYPE']._serialized_start=1129
+  _globals['_INDEXVALUETYPE']._serialized_end=1326
+  _globals['_CONDITIONCOMBINATOR']._serialized_start=1328
+  _globals['_CONDITIONCOMBINATOR']._serialized_end=1446
+  _globals['_INDEXSTATE']._serialized_start=1448
+  _globals['_INDEXSTATE']._serialized_end=1538
   _globals['_INDEXFIELD']._serialized_start=100
   _globals['_INDEXFIELD']._serialized_end=179
   _globals['_INDEXDEFINITION']._serialized_start=182
-  _globals['_INDEXDEFINITION']._serialized_end=391
-  _globals['_INDEX']._serialized_start=394
-  _globals['_INDEX']._serialized_end=598
-  _globals['_CREATEINDEXREQUEST']._serialized_start=600
-  _globals['_CREATEINDEXREQUEST']._serialized_end=688
-  _globals['_CREATEINDEXRESPONSE']._serialized_start=690
-  _globals['_CREATEINDEXRESPONSE']._serialized_end=746
-  _globals['_DROPINDEXREQUEST']._serialized_start=748
-  _globals['_DROPINDEXREQUEST']._serialized_end=798
-  _globals['_DROPINDEXRESPONSE']._serialized_start=800
-  _globals['_DROPINDEXRESPONSE']._serialized_end=819
-  _globals['_GETINDEXREQUEST']._serialized_start=821
-  _globals['_GETINDEXREQUEST']._serialized_end=870
-  _globals['_GETINDEXRESPONSE']._serialized_start=872
-  _globals['_GETINDEXRESPONSE']._serialized_end=925
-  _globals['_LISTINDEXESREQUEST']._serialized_start=927
-  _globals['_LISTINDEXESREQUEST']._serialized_end=1025
-  _globals['_LISTINDEXESRESPONSE']._serialized_start=1027
-  _globals['_LISTINDEXESRESPONSE']._serialized_end=1104
-  _globals['_INDEXES']._serialized_start=1519
-  _globals['_INDEXES']._serialized_end=1841
+  _globals['_INDEXDEFINITION']._serialized_end=413
+  _globals['_INDEX']._serialized_start=416
+  _globals['_INDEX']._serialized_end=620
+  _globals['_CREATEINDEXREQUEST']._serialized_start=622
+  _globals['_CREATEINDEXREQUEST']._serialized_end=710
+  _globals['_CREATEINDEXRESPONSE']._serialized_start=712
+  _globals['_CREATEINDEXRESPONSE']._serialized_end=768
+  _globals['_DROPINDEXREQUEST']._serialized_start=770
+  _globals['_DROPINDEXREQUEST']._serialized_end=820
+  _globals['_DROPINDEXRESPONSE']._serialized_start=822
+  _globals['_DROPINDEXRESPONSE']._serialized_end=841
+  _globals['_GETINDEXREQUEST']._serialized_start=843
+  _globals['_GETINDEXREQUEST']._serialized_end=892
+  _globals['_GETINDEXRESPONSE']._serialized_start=894
+  _globals['_GETINDEXRESPONSE']._serialized_end=947
+  _globals['_LISTINDEXESREQUEST']._serialized_start=949
+  _globals['_LISTINDEXESREQUEST']._serialized_end=1047
+  _globals['_LISTINDEXESRESPONSE']._serialized_start=1049
+  _globals['_LISTINDEXESRESPONSE']._serialized_end=1126
+  _globals['_INDEXES']._serialized_start=1541
+  _globals['_INDEXES']._serialized_end=1863
 # @@protoc_insertion_point(module_scope)

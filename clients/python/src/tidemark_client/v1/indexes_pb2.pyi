@@ -53,18 +53,20 @@ class IndexField(_message.Message):
     def __init__(self, json_key: _Optional[str] = ..., value_type: _Optional[_Union[IndexValueType, str]] = ...) -> None: ...
 
 class IndexDefinition(_message.Message):
-    __slots__ = ("name", "fields", "conditions", "condition_combinator", "where")
+    __slots__ = ("name", "fields", "conditions", "condition_combinator", "where", "holds_events")
     NAME_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     CONDITIONS_FIELD_NUMBER: _ClassVar[int]
     CONDITION_COMBINATOR_FIELD_NUMBER: _ClassVar[int]
     WHERE_FIELD_NUMBER: _ClassVar[int]
+    HOLDS_EVENTS_FIELD_NUMBER: _ClassVar[int]
     name: str
     fields: _containers.RepeatedCompositeFieldContainer[IndexField]
     conditions: _containers.RepeatedCompositeFieldContainer[_types_pb2.Tag]
     condition_combinator: ConditionCombinator
     where: _types_pb2.Query
-    def __init__(self, name: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[IndexField, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ..., condition_combinator: _Optional[_Union[ConditionCombinator, str]] = ..., where: _Optional[_Union[_types_pb2.Query, _Mapping]] = ...) -> None: ...
+    holds_events: bool
+    def __init__(self, name: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[IndexField, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ..., condition_combinator: _Optional[_Union[ConditionCombinator, str]] = ..., where: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., holds_events: bool = ...) -> None: ...
 
 class Index(_message.Message):
     __slots__ = ("definition", "built_in", "created_at", "state", "events_scanned", "percent")

@@ -79,6 +79,21 @@ public final class Indexes {
         definition(name, fields.stream().map(Names::inStore).toList()).setWhere(where.toMessage()));
   }
 
+  /**
+   * Creates an index of all events that stores a copy of each, so that a context is read with one
+   * search.
+   */
+  public Index createHoldingEvents(String name, List<String> fields) {
+    List<String> keys = fields.stream().map(Names::inStore).toList();
+    return create(definition(name, keys).setHoldsEvents(true));
+  }
+
+  /** Creates an index of the events that match, which stores a copy of each. */
+  public Index createHoldingEvents(String name, List<String> fields, Query where) {
+    List<String> keys = fields.stream().map(Names::inStore).toList();
+    return create(definition(name, keys).setWhere(where.toMessage()).setHoldsEvents(true));
+  }
+
   private Index create(IndexDefinition.Builder definition) {
     return calls
         .unary(

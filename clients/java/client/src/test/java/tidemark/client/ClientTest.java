@@ -127,6 +127,9 @@ class ClientTest extends Support {
     assertEquals(
         List.of("paid"),
         indexes.list().stream().map(index -> index.getDefinition().getName()).toList());
+    assertTrue(indexes.createHoldingEvents("all", List.of("sku")).getDefinition().getHoldsEvents());
+    var partial = indexes.createHoldingEvents("some", List.of("sku"), eventType("Paid"));
+    assertTrue(partial.getDefinition().getHoldsEvents() && partial.getDefinition().hasWhere());
   }
 
   @Test
