@@ -12,6 +12,13 @@ use crate::{boundary::create_and_wait, exit::CliError};
 const INDEX: &str = "bench_by_account";
 const CREATED_AT_ONCE: usize = 32;
 
+/// The index on the account that contexts and reads use.
+#[derive(Clone, Copy, Debug)]
+pub struct AccountIndex {
+    /// Whether it stores a copy of each event.
+    pub holds_events: bool,
+}
+
 /// Their names; there is at least one.
 #[derive(Clone, Debug)]
 pub struct Boundaries(Arc<[String]>);
@@ -30,8 +37,8 @@ impl Boundaries {
         &self.0[(turn % self.0.len() as u64) as usize]
     }
 
-    /// Creates those that are missing, and `with_index` the index that contexts and reads use.
-    pub async fn create(&self, client: &Client, with_index: bool) -> Result<(), CliError> {
+    /// Creates those that are missing, and their `index`.
+    pub async fn create(&self, client: &Client, index: Option<AccountIndex>) -> Result<(), CliError> {
         let listed = client.list_boundaries().await?.into_iter();
         let existing: BTreeSet<String> = listed.filter_map(|found| Some(found.definition?.name)).collect();
         let create = async |name: &String| {
@@ -39,18 +46,29 @@ impl Boundaries {
                 let definition = v1::BoundaryDefinition { name: name.clone(), ..Default::default() };
                 create_and_wait(client, definition, START_PATIENCE).await?;
             }
-            if with_index { create_index(client, name).await } else { Ok(()) }
+            match index {
+                Some(index) => create_index(client, name, index).await,
+                None => Ok(()),
+            }
         };
         stream::iter(self.0.iter().map(create)).buffer_unordered(CREATED_AT_ONCE).try_collect().await
     }
 }
 
 /// Waits until the index is complete on the node that answers.
-async fn create_index(client: &Client, boundary: &str) -> Result<(), CliError> {
+async fn create_index(client: &Client, boundary: &str, index: AccountIndex) -> Result<(), CliError> {
     let field = v1::IndexField { json_key: "account".to_owned(), value_type: v1::IndexValueType::Any.into() };
-    let definition =
-        v1::IndexDefinition { name: INDEX.to_owned(), fields: vec![field], ..Default::default() };
-    client.create_index(boundary, definition).await?;
+    let definition = v1::IndexDefinition {
+        name: INDEX.to_owned(),
+        fields: vec![field],
+        holds_events: index.holds_events,
+        ..Default::default()
+    };
+    let created = client.create_index(boundary, definition).await?;
+    let holds_events = created.definition.is_some_and(|definition| definition.holds_events);
+    if index.holds_events && !holds_events {
+        return Err(CliError::Usage("the node is too old for --hold-events"));
+    }
     let give_up = Instant::now() + START_PATIENCE;
     while client.get_index(boundary, INDEX).await?.state() != v1::IndexState::Ready {
         if Instant::now() >= give_up {

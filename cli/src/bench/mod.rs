@@ -16,7 +16,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use boundaries::Boundaries;
+use boundaries::{AccountIndex, Boundaries};
 use clap::Args;
 use history::{BLOCK_EVENTS, History};
 use load::{Freshness, Work};
@@ -63,6 +63,9 @@ pub struct BenchArgs {
     /// With --work decide: the first read of a decision does not wait for a quorum.
     #[arg(long)]
     optimistic: bool,
+    /// The index on the account holds its events. Later runs on the same boundary need this flag too.
+    #[arg(long)]
+    hold_events: bool,
     /// Number of concurrent clients, each with one request in flight.
     #[arg(long, default_value = "64")]
     clients: NonZeroUsize,
@@ -173,6 +176,9 @@ pub async fn run(connection: &Connection, args: BenchArgs, output: Output) -> Re
     if args.optimistic && args.work != WorkName::Decide {
         return Err(CliError::Usage("--optimistic applies only to decisions: add --work decide"));
     }
+    if args.hold_events && !args.work.needs_index() {
+        return Err(CliError::Usage("--hold-events needs a workload with an index, such as --work indexed"));
+    }
     let scratch = Scratch::new(args.directory.as_deref(), "bench", Keep::Remove)?;
     let mut cluster = None;
     let result = tokio::select! {
@@ -239,13 +245,14 @@ async fn measure(
         }
     };
     let boundaries = Boundaries::new(&args.boundary, args.boundaries);
-    boundaries.create(&client, args.work.needs_index()).await?;
+    let index = args.work.needs_index().then_some(AccountIndex { holds_events: args.hold_events });
+    boundaries.create(&client, index).await?;
     let history = match args.fill.unwrap_or(if args.work == WorkName::Update { BLOCK_EVENTS } else { 0 }) {
         0 => History::default(),
         events => {
             let history = History::fill(&client, &boundaries, events).await?;
             // A new cluster builds its indexes again once its members have agreed on the feature level.
-            boundaries.create(&client, args.work.needs_index()).await?;
+            boundaries.create(&client, index).await?;
             history
         }
     };
