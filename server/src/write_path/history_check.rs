@@ -13,7 +13,7 @@ mod lanes;
 
 use std::{sync::Arc, time::Duration};
 
-use tidemark_raft::{Handle, Leadership, environment::Environment};
+use tidemark_raft::{Handle, Leadership, Progress, environment::Environment};
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection,
     command::AppendRequest,
@@ -38,9 +38,6 @@ pub(crate) use costly::CostlyConditions;
 
 /// How long a save that this leader cannot check without its indexes waits for another leader.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A read stands in for a check only up to so many events later. Apply would take longer for more of them than the check does.
-const EVENTS_SINCE_READ_MAX: u64 = 1_024;
 
 /// Bounds of the check; see `limits` and `sequencer` in the configuration.
 #[derive(Clone, Debug)]
@@ -170,10 +167,8 @@ impl HistoryChecker {
 
     /// What the check of `request` would have found in the view of a recent read of the same queries.
     fn check_by_read(&self, request: &AppendRequest) -> Option<CheckedHistory> {
-        let checked = self.remembered_reads.take_check(request)?;
-        let last_event_id = self.raft.progress().borrow().last_event_id;
-        let events_since = last_event_id.saturating_sub(checked.frontier.prepare_position as u64);
-        (events_since <= EVENTS_SINCE_READ_MAX).then_some(checked)
+        let Progress { last_event_id, clock_ms, .. } = *self.raft.progress().borrow();
+        self.remembered_reads.take_check(request, last_event_id, clock_ms)
     }
 
     async fn over_budget(

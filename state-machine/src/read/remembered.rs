@@ -27,6 +27,14 @@ const SLOTS: usize = 4_096;
 /// Larger queries are not remembered. This bounds the memory.
 const QUERY_BYTES_MAX: usize = 1 << 10;
 
+/// A longer search is left to the check, which has its own limits and reports costly conditions. An indexed criterion takes two keys.
+const KEYS_MAX: u64 = 64;
+
+/// Apply looks at what has become visible since a read. So a read is too old after so many new events, or after so long a time: scheduled
+/// events that come due take no new ids.
+const NEWER_EVENTS_MAX: u64 = 1_024;
+const AGE_MS_MAX: u64 = 1_000;
+
 /// The latest matches that recent reads have found.
 #[derive(Debug)]
 pub struct RememberedReads {
@@ -53,13 +61,15 @@ impl Default for RememberedReads {
 }
 
 impl RememberedReads {
-    /// Remembers that a search of the whole history in `source`, at that view's clock, has `found` this for `asked`.
+    /// Remembers that a search of the whole history in `source`, at that view's clock, has `found` this for `asked`. Its request
+    /// has looked at `keys` so far.
     pub fn remember(
         &self,
         source: &(impl Read + ?Sized),
         boundary: &Boundary,
         asked: &PreparedQuery,
         found: &Latest,
+        keys: u64,
     ) -> Result<(), Fault> {
         let (latest, expires_at_ms) = match found {
             Latest::Found(event) => (event.position(), event.stored.expires_at_ms),
@@ -69,7 +79,7 @@ impl RememberedReads {
         let query = asked.query();
         let query_bytes: usize =
             query.tags().map(|tag| size_of::<Tag>() + tag.key.len() + tag.value.len()).sum();
-        if asked.ends_early() || query_bytes > QUERY_BYTES_MAX {
+        if asked.ends_early() || keys > KEYS_MAX || query_bytes > QUERY_BYTES_MAX {
             return Ok(());
         }
         let read = RememberedRead {
@@ -85,11 +95,17 @@ impl RememberedReads {
         Ok(())
     }
 
-    /// The history check of `request`, if reads in one view have found what each of its observations says.
+    /// The history check of `request`, if recent reads in one view have found what each of its observations says.
+    /// `last_event_id` and `now_ms` are those of the newest applied state.
     ///
     /// A read serves only one save. A second save with the same observation probably conflicts with the first, which an ordinary
     /// check finds without an entry in the log.
-    pub fn take_check(&self, request: &AppendRequest) -> Option<CheckedHistory> {
+    pub fn take_check(
+        &self,
+        request: &AppendRequest,
+        last_event_id: u64,
+        now_ms: u64,
+    ) -> Option<CheckedHistory> {
         let mut checked: Option<CheckedHistory> = None;
         for (observation, kind) in request.context.as_ref()?.iter() {
             if kind != ObservationKind::Latest {
@@ -110,7 +126,11 @@ impl RememberedReads {
             }
             all.observed_expires_at_ms.push(read.expires_at_ms);
         }
-        checked
+        checked.filter(|checked| {
+            let newer_events = last_event_id.saturating_sub(checked.frontier.prepare_position as u64);
+            let age_ms = now_ms.saturating_sub(checked.clock_ms);
+            newer_events <= NEWER_EVENTS_MAX && age_ms <= AGE_MS_MAX
+        })
     }
 
     fn slot(&self, boundary: BoundaryHash, query: &Query) -> &Mutex<Option<RememberedRead>> {

@@ -270,7 +270,7 @@ impl Run {
                 name: format!("i{}", last.get()),
                 fields,
                 condition: None,
-                holds_events: last.get() % 2 == 0,
+                holds_events: last.get().is_multiple_of(2),
             },
         }));
         // From this level on, indexes also serve tags by name.

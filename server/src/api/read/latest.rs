@@ -20,9 +20,6 @@ use crate::{
     scan_budget::ScanBudget,
 };
 
-/// Keys that a request may have looked at for its matches to be remembered. An indexed criterion takes two.
-const REMEMBERED_KEYS_MAX: u64 = 64;
-
 /// A request after its checks.
 struct Search {
     boundary: String,
@@ -148,11 +145,8 @@ impl Search {
         let (mut results, mut page_bytes, mut context) = (Vec::new(), 0, Position::NONE);
         for (index, asked) in self.asked.iter().enumerate() {
             let found = read::latest_match(snapshot, boundary, asked, Position::NONE, clock_ms, budget)?;
-            // A long search is left to the check, which has its own limits and reports costly conditions.
-            if let Some(remembered) =
-                self.remembered.as_ref().filter(|_| budget.keys() <= REMEMBERED_KEYS_MAX)
-            {
-                remembered.remember(snapshot, boundary, asked, &found)?;
+            if let Some(remembered) = &self.remembered {
+                remembered.remember(snapshot, boundary, asked, &found, budget.keys())?;
             }
             let event = match found {
                 Latest::Found(event) => {

@@ -25,16 +25,16 @@ impl Run {
                 remember(remembered, &**state, &PreparedQuery::new(wish.query.clone()));
             }
         }
-        remembered.take_check(request)
+        remembered.take_check(request, 0, 0)
     }
 }
 
 fn remember(remembered: &RememberedReads, state: &dyn Snapshot, asked: &PreparedQuery) {
-    let boundary = read::boundary_by_name(state, NAME).unwrap().unwrap();
-    let clock_ms = read::clock_ms(state).unwrap();
-    let found =
-        read::latest_match(state, &boundary, asked, Position::NONE, clock_ms, &mut Unlimited).unwrap();
-    remembered.remember(state, &boundary, asked, &found).unwrap();
+    let boundary = read::boundary_by_name(state, NAME).expect("readable").expect("created");
+    let clock_ms = read::clock_ms(state).expect("readable");
+    let found = read::latest_match(state, &boundary, asked, Position::NONE, clock_ms, &mut Unlimited)
+        .expect("readable");
+    remembered.remember(state, &boundary, asked, &found, 1).expect("readable");
 }
 
 proptest! {
@@ -60,7 +60,7 @@ fn save_if_new(query: &Query, incarnation: u64) -> AppendRequest {
     AppendRequest {
         fence: None,
         boundary: BoundaryHash::of(NAME),
-        incarnation: EventId::new(incarnation).unwrap(),
+        incarnation: EventId::new(incarnation).expect("in range"),
         events: vec![event],
         idempotency: None,
         context: Some(WriteContext::new(vec![Observation {
@@ -79,8 +79,8 @@ fn a_read_gives_the_check_of_its_view_once() {
     remember(&remembered, &*state, &PreparedQuery::new(query.clone()));
     let request = save_if_new(&query, 1);
     let checked = check_history(&*state, &request, &mut Unlimited).unwrap();
-    assert_eq!(remembered.take_check(&request).map(HistoryCheck::Holds), Some(checked));
-    assert_eq!(remembered.take_check(&request), None);
+    assert_eq!(remembered.take_check(&request, 0, 0).map(HistoryCheck::Holds), Some(checked));
+    assert_eq!(remembered.take_check(&request, 0, 0), None);
 }
 
 /// An imported boundary has old ids, so apply would not see its events after the frontier of a read in its predecessor.
@@ -89,7 +89,7 @@ fn a_read_says_nothing_about_another_incarnation() {
     let (state, remembered, query) =
         (Run::new(1).warm.snapshot(), RememberedReads::default(), of_account("a"));
     remember(&remembered, &*state, &PreparedQuery::new(query.clone()));
-    assert_eq!(remembered.take_check(&save_if_new(&query, 2)), None);
+    assert_eq!(remembered.take_check(&save_if_new(&query, 2), 0, 0), None);
 }
 
 /// The slot of a query does not depend on its operators.
@@ -99,7 +99,21 @@ fn a_read_says_nothing_about_another_query_with_its_slot() {
     let mut query = of_account("a");
     remember(&remembered, &*state, &PreparedQuery::new(query.clone()));
     query.criteria[0].tags[0].operator = Operator::Ne;
-    assert_eq!(remembered.take_check(&save_if_new(&query, 1)), None);
+    assert_eq!(remembered.take_check(&save_if_new(&query, 1), 0, 0), None);
+}
+
+/// Apply would have to look at all events since, also at scheduled ones, which come due without a new id.
+#[test]
+fn a_read_gets_too_old_by_events_and_by_time() {
+    let (state, remembered) = (Run::new(1).warm.snapshot(), RememberedReads::default());
+    let query = of_account("a");
+    let (last_id, clock_ms) = (read::last_event_id(&*state).unwrap().get(), read::clock_ms(&*state).unwrap());
+    for (newer_events, age_ms, is_used) in [(1_024, 1_000, true), (1_025, 0, false), (0, 1_001, false)] {
+        remember(&remembered, &*state, &PreparedQuery::new(query.clone()));
+        let checked =
+            remembered.take_check(&save_if_new(&query, 1), last_id + newer_events, clock_ms + age_ms);
+        assert_eq!(checked.is_some(), is_used, "{newer_events} events, {age_ms} ms");
+    }
 }
 
 #[test]
@@ -109,7 +123,7 @@ fn reads_that_end_early_and_large_queries_are_not_remembered() {
     remember(&remembered, &*state, &PreparedQuery::new(small.clone()).until(Some(Position::START)));
     remember(&remembered, &*state, &PreparedQuery::new(large.clone()));
     for query in [small, large] {
-        assert_eq!(remembered.take_check(&save_if_new(&query, 1)), None);
+        assert_eq!(remembered.take_check(&save_if_new(&query, 1), 0, 0), None);
     }
 }
 

@@ -21,7 +21,7 @@ fn creation(run: &Run, definition: IndexDefinition) -> Command {
         time_ms: run.time_ms,
         event_id: run.next_id(),
         boundary: BoundaryHash::of(NAME),
-        incarnation: EventId::new(1).unwrap(),
+        incarnation: EventId::new(1).expect("in range"),
         definition,
     })
 }

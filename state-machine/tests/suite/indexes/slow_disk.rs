@@ -41,9 +41,11 @@ pub fn assert_same_pages(
     let slow = Disk { view, is_slow: true, lookups: Mutex::default() };
     let mut request = PageRequest { from: None, until: None, direction, count_max, bytes_max: usize::MAX };
     loop {
-        let page = read::read_events(view, boundary, &request, Some(asked), &mut RowBudget(rows)).unwrap();
+        let page =
+            read::read_events(view, boundary, &request, Some(asked), &mut RowBudget(rows)).expect("readable");
         assert_eq!(
-            read::read_events(&slow, boundary, &request, Some(asked), &mut RowBudget(rows)).unwrap(),
+            read::read_events(&slow, boundary, &request, Some(asked), &mut RowBudget(rows))
+                .expect("readable"),
             page
         );
         let Some(next) = page.next else { return };
@@ -81,9 +83,10 @@ pub fn lookups(run: &Run, is_slow: bool, count_max: usize) -> (usize, Vec<usize>
     };
     let boundary = run.boundary();
     // On a new thread, shortcuts are not compared with the general path, which would look events up.
-    let read = || read::read_events(&disk, &boundary, &request, Some(&asked), &mut Unlimited).unwrap();
+    let read =
+        || read::read_events(&disk, &boundary, &request, Some(&asked), &mut Unlimited).expect("readable");
     #[expect(clippy::disallowed_methods, reason = "this is a read of a test, and not apply")]
-    let page = std::thread::scope(|scope| scope.spawn(read).join().unwrap());
+    let page = std::thread::scope(|scope| scope.spawn(read).join().expect("the read succeeds"));
     (page.events.len(), disk.lookups.into_inner())
 }
 
