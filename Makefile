@@ -104,7 +104,7 @@ bench: release ## Measures appends per second and their latency on this machine 
 bench-peers: release ## Compares Tidemark with those of Tephra, UmaDB, etcd and NATS that are installed (PEERS=install installs them)
 	benchmarks/measure.py peers --engine $(engine) $(ARGS)
 
-measure: release ## Measures and writes the tables of docs/benchmarks.md in about 30 minutes, or prints one (TABLE=growth ARGS=--write)
+measure: release ## Measures and writes the tables of docs/benchmarks.md in about 45 minutes, or prints one (TABLE=growth ARGS=--write)
 	$(if $(filter counts profile,$(TABLE)),@scripts/system-packages.sh perf)
 	$(if $(filter links,$(TABLE)),@scripts/system-packages.sh links)
 	$(if $(filter clients rush projections models,$(TABLE)),scripts/clients.sh build)

@@ -69,7 +69,7 @@ pub struct CreateArgs {
     #[arg(long = "where", value_name = "QUERY")]
     condition: Option<QueryText>,
     /// Stores a copy of each event in the index, so that a context is read with one search. This pays for contexts of several
-    /// events that are rarely in a cache. It about doubles the disk space of those events, and slows appends down. An event whose
+    /// events that are rarely in a cache. It stores an event again for each of its entries, and slows appends down. An event whose
     /// copies would exceed 8 KiB is looked up as usual.
     #[arg(long)]
     hold_events: bool,
@@ -115,11 +115,9 @@ async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(),
         holds_events: args.hold_events,
         ..Default::default()
     };
-    let mut index = client.create_index(args.boundary.as_str(), definition).await?;
-    let holds_events = index.definition.as_ref().is_some_and(|definition| definition.holds_events);
-    if args.hold_events && !holds_events {
-        return Err(CliError::Usage("the node is too old for --hold-events, so the index is a plain one")
-            .advise(format!("upgrade all members, drop the index {}, and create it again", args.name)));
+    let mut index = client.create_index(args.boundary.as_str(), definition.clone()).await?;
+    if let Some(lack) = lack_of_held_events(&definition, &index) {
+        return Err(CliError::CheckFailed("--hold-events had no effect").advise(lack));
     }
     if args.wait {
         let bar = output::progress(Some(100), "percent");
@@ -131,6 +129,18 @@ async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(),
         bar.finish_and_clear();
     }
     print(&index, output)
+}
+
+/// Says what to do if the index that was `created` does not hold its events, as it was `wanted` to. An older node ignores that field.
+pub(crate) fn lack_of_held_events(wanted: &IndexDefinition, created: &Index) -> Option<String> {
+    let holds_events = created.definition.as_ref().is_some_and(|definition| definition.holds_events);
+    (wanted.holds_events && !holds_events).then(|| {
+        format!(
+            "the index {} was created, but does not hold its events, because a member is too old for that. Upgrade all \
+             members, drop the index, and create it again with --hold-events",
+            wanted.name
+        )
+    })
 }
 
 async fn list(client: &Client, boundary: String, all: bool, output: Output) -> Result<(), CliError> {

@@ -109,8 +109,8 @@ fn of_events(view: &dyn Snapshot, boundary: &Boundary) -> Result<Option<Lost>, F
 /// Compares each copy that an index holds with the row of its event.
 fn of_copies(view: &dyn Snapshot, boundary: &Boundary) -> Result<Option<Lost>, Fault> {
     let indexes = BoundaryIndexes::load(view, boundary.hash(), boundary.incarnation)?;
-    for index in indexes.created().iter().filter(|index| index.definition.holds_events) {
-        let prefix = tables::prefixed(tables::INDEX_ENTRIES, &entry::created_prefix(index.id));
+    for prefix in held::prefixes(&indexes) {
+        let prefix = tables::prefixed(tables::INDEX_ENTRIES, &prefix);
         for row in view.rows(&tables::prefix_range(&prefix), Direction::Ascending)? {
             let (key, value) = row?;
             let Some(copy) = held::copy_in(&value) else { continue };

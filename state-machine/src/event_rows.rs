@@ -147,10 +147,10 @@ impl State<'_> {
             self.note_multiplicity(key.boundary, prefix, multiplicity)?;
         }
         // Also an entry whose key stays has a copy of what the event was. All old rows go before the new ones come.
-        let [old_rows, new_rows] =
-            [&mut old, &mut new].map(|entries| held::take_rows(&indexes, entries, &value));
+        let old_entries = held::take_entries(&indexes, &mut old);
+        let new_rows = held::take_rows(&indexes, &mut new, &value);
         if !seeded!(ErasureKeepsCopy) {
-            for (beginning, _) in old_rows {
+            for beginning in old_entries {
                 self.overlay.delete(entry::key(&beginning, key.position()));
             }
             for (beginning, value) in new_rows {
@@ -229,7 +229,7 @@ impl State<'_> {
         self.overlay.delete(tables::event_key(&key));
         let mut entries = indexes.entries(&mut LazyFields::of(event), |_| true);
         // These rows are not shared, so they need not be read.
-        for (beginning, _) in held::take_rows(&indexes, &mut entries, &[]) {
+        for beginning in held::take_entries(&indexes, &mut entries) {
             if !seeded!(CopyOutlivesEvent) {
                 self.overlay.delete(entry::key(&beginning, key.position()));
             }

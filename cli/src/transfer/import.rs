@@ -33,6 +33,7 @@ use crate::{
     append::Source,
     backup,
     exit::CliError,
+    index::lack_of_held_events,
     output::{Form, Output, counted, duration_ms, grouped, progress, waiting, warn},
     retention, signals,
 };
@@ -231,10 +232,25 @@ async fn fill(
     refuse_leftovers(client, &head.definition.name, events).await?;
     // Create the indexes before clients can send the queries that need them.
     for index in &indexes {
-        client.create_index(head.definition.name.clone(), index.clone()).await?;
+        create_index(client, &head.definition.name, index).await?;
     }
     finish(client, &head, boundary.incarnation).await?;
     Ok(Imported { name: head.definition.name, rows, indexes: indexes.len(), left_out })
+}
+
+/// An index changes no answer. So if the cluster cannot let it hold its events yet, the import goes on with an ordinary one.
+async fn create_index(client: &Client, boundary: &str, wanted: &v1::IndexDefinition) -> Result<(), Error> {
+    let created = match client.create_index(boundary, wanted.clone()).await {
+        Err(Error::Api(ApiError::MemberOutdated { .. })) if wanted.holds_events => {
+            let ordinary = v1::IndexDefinition { holds_events: false, ..wanted.clone() };
+            client.create_index(boundary, ordinary).await?
+        }
+        created => created?,
+    };
+    if let Some(lack) = lack_of_held_events(wanted, &created) {
+        warn(lack);
+    }
+    Ok(())
 }
 
 /// A leader of an earlier release takes these schemas without understanding them.

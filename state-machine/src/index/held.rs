@@ -17,16 +17,26 @@ pub(crate) fn copy_in(value: &[u8]) -> Option<&[u8]> {
     value.strip_prefix(&[MARKER]).filter(|copy| !copy.is_empty())
 }
 
-/// Takes those of an event's `entries` that are in indexes which hold their events. Gives index and values of each, and the
-/// value of its row. `event_row` is the value of the event's row.
+/// How the entries of each index that holds its events begin.
+pub(crate) fn prefixes(indexes: &BoundaryIndexes) -> impl Iterator<Item = Vec<u8>> {
+    let holding = indexes.created().iter().filter(|index| index.definition.holds_events);
+    holding.map(|index| created_prefix(index.id))
+}
+
+/// Takes those of an event's `entries` that are in indexes which hold their events, and gives index and values of each.
+pub(crate) fn take_entries(indexes: &BoundaryIndexes, entries: &mut Entries) -> Vec<Vec<u8>> {
+    prefixes(indexes).flat_map(|prefix| entries.take(&prefix)).collect()
+}
+
+/// As [`take_entries`], each with the value of its row. `event_row` is the value of the event's row.
 pub(crate) fn take_rows(
     indexes: &BoundaryIndexes,
     entries: &mut Entries,
     event_row: &[u8],
 ) -> Vec<(Vec<u8>, Bytes)> {
     let mut rows = Vec::new();
-    for index in indexes.created().iter().filter(|index| index.definition.holds_events) {
-        let beginnings = entries.take(&created_prefix(index.id));
+    for prefix in prefixes(indexes) {
+        let beginnings = entries.take(&prefix);
         let copied_bytes = beginnings.len() * event_row.len();
         let value = if (1..=HELD_BYTES_MAX).contains(&copied_bytes) {
             Bytes::from([&[MARKER], event_row].concat())
