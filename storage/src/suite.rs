@@ -26,7 +26,7 @@ type Promise = fn(&dyn Engine, &Path);
 ///
 /// If the engine breaks a promise.
 pub fn run_all(engine: Arc<dyn Engine>, dir: &Path) {
-    let promises: [(&str, Promise); 22] = [
+    let promises: [(&str, Promise); 23] = [
         ("new", lifecycle::a_new_database_holds_only_its_format),
         ("exclusive", lifecycle::a_database_is_created_once_and_opened_once),
         ("destroyed", lifecycle::a_destroyed_database_is_gone),
@@ -48,6 +48,7 @@ pub fn run_all(engine: Arc<dyn Engine>, dir: &Path) {
         ("nested", reads::a_visitor_may_read_the_same_snapshot),
         ("iterators", reads::iterators_advance_in_turn_over_many_rows),
         ("isolated", reads::a_snapshot_never_changes),
+        ("many", reads::many_rows_are_read_from_one_view_in_order),
         ("threads", reads::readers_see_whole_batches_while_a_writer_commits),
     ];
     for (name, promise) in promises {

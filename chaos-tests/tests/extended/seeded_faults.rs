@@ -80,6 +80,11 @@ fn a_frontier_that_is_one_event_ahead_hides_that_event() {
 }
 
 #[test]
+fn a_remembered_read_of_another_position_lets_contexts_change() {
+    caught(0, &["read-of-any-position"], &["contexts_held"]);
+}
+
+#[test]
 fn a_key_that_is_looked_up_last_makes_a_save_conflict_with_itself() {
     caught(1, &["key-after-observations"], &["rejected_absent"]);
 }

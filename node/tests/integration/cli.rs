@@ -256,6 +256,12 @@ async fn an_index_is_created_used_and_dropped() {
     shell.ok(&["index", "drop", "--boundary", "shop", "by_sku"], "").await;
     assert_eq!(shell.fails(&["index", "get", "--boundary", "shop", "by_sku"], "").await.0, Some(1));
     assert_eq!(labels(&shell.ok(&read, "").await), ["e2", "e4"]);
+
+    let holding =
+        shell.ok(&["index", "create", "shop", "held", "--field=sku", "--hold-events", "--wait"], "").await;
+    assert!(holding.contains("which holds its events"), "{holding}");
+    assert_eq!(list(&[]).await[0]["holds_events"], true);
+    assert_eq!(labels(&shell.ok(&read, "").await), ["e2", "e4"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,6 +2,7 @@
 
 mod conditions;
 mod decisions;
+mod held_events;
 mod optimistic;
 mod read_stream;
 mod sleeping;

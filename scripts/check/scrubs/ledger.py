@@ -24,6 +24,7 @@ class Ledger:
     def __init__(self, cluster: Cluster, random: Random) -> None:
         self.cluster, self.random = cluster, random
         self.boundaries: list[Boundary] = []
+        self.created_indexes = 0
         self.removed: dict[str, str] = {}
         """For each secret, how it was removed."""
 
@@ -58,7 +59,12 @@ class Ledger:
         self.cluster.counts["planted secrets"] += customers * SECRETS_PER_CUSTOMER
 
     def create_index(self, boundary: Boundary) -> None:
-        self.cluster.command("index", "create", boundary.name, INDEX, "--field=alias:text")
+        """Every second index holds its events, and so has copies of all secrets."""
+        holds_events = self.created_indexes % 2 == 1
+        flags = ["--hold-events"] if holds_events else []
+        self.cluster.command("index", "create", boundary.name, INDEX, "--field=alias:text", *flags)
+        self.created_indexes += 1
+        self.cluster.counts["indexes that hold their events"] += holds_events
         boundary.has_index = True
 
     def drop_index(self, boundary: Boundary) -> None:

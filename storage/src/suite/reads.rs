@@ -202,3 +202,19 @@ fn check_round(db: &dyn Db, newest: u32) -> u32 {
     assert_eq!(rows.len(), round as usize + 1);
     round
 }
+
+pub(super) fn many_rows_are_read_from_one_view_in_order(engine: &dyn Engine, dir: &Path) {
+    let db = engine.create(dir).expect("created");
+    put(db.as_ref(), b"e1", b"flushed");
+    db.flush().expect("flushed");
+    put(db.as_ref(), b"m", b"buffered");
+    let snapshot = db.snapshot().expect("a snapshot");
+    put(db.as_ref(), b"e1", b"later");
+    put(db.as_ref(), b"e2", b"later");
+    let found = snapshot.get_many(&["m", "e2", "e1", "m"].map(Bytes::from)).expect("readable");
+    let expected = [Some("buffered"), None, Some("flushed"), Some("buffered")];
+    assert_eq!(found, expected.map(|value| value.map(Bytes::from)));
+    assert_eq!(snapshot.get_many(&[]).expect("readable"), []);
+    drop((snapshot, db));
+    engine.open(dir).expect("no other thread keeps the database open");
+}
