@@ -6,7 +6,10 @@
 use std::{
     collections::VecDeque,
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -23,6 +26,11 @@ const READS_PER_BATCH: usize = 16;
 /// A batch that takes longer waits for the disk, which serves many reads at once. So its other reads get a thread each.
 const BATCH_TIME: Duration = Duration::from_millis(1);
 
+/// While most reads take that long, a batch does not even wait for its first one. The score rises with each slow first read of a
+/// batch and falls with each fast one, so that a thread that has once waited for the processor changes nothing.
+const SLOW_SCORE_MIN: u32 = 3;
+const SLOW_SCORE_MAX: u32 = 6;
+
 /// Reads, and gives what hands its answer over.
 type Job = Box<dyn FnOnce(Result<&dyn Snapshot, &ApiError>) -> Box<dyn FnOnce()> + Send>;
 
@@ -30,6 +38,7 @@ pub(super) struct ShortLane {
     raft: Handle,
     environment: Environment,
     waiting: Mutex<Waiting>,
+    slow_score: AtomicU32,
 }
 
 #[derive(Default)]
@@ -41,7 +50,7 @@ struct Waiting {
 
 impl ShortLane {
     pub(super) fn new(raft: Handle, environment: Environment) -> Arc<Self> {
-        Arc::new(Self { raft, environment, waiting: Mutex::default() })
+        Arc::new(Self { raft, environment, waiting: Mutex::default(), slow_score: AtomicU32::new(0) })
     }
 
     /// Runs `read`, which must bound its search.
@@ -77,16 +86,32 @@ impl ShortLane {
 
     fn work(self: &Arc<Self>, batch: Vec<Job>) {
         let snapshot = self.raft.database().snapshot().map_err(|error| errors::fault(&error.into()));
-        let (clock, mut answers) = (&self.environment.clock, Vec::with_capacity(batch.len()));
+        let mut answers = Vec::with_capacity(batch.len());
+        let mut jobs = batch.into_iter();
+        let Some(first) = jobs.next() else { return };
+        if self.slow_score.load(Relaxed) >= SLOW_SCORE_MIN {
+            jobs.by_ref().for_each(|job| self.spawn(|_| vec![job]));
+        }
+        let clock = &self.environment.clock;
         let began = clock.monotonic();
-        for job in batch {
-            if answers.is_empty() || clock.monotonic().saturating_sub(began) < BATCH_TIME {
-                answers.push(job(snapshot.as_deref()));
-            } else {
+        let is_late = || clock.monotonic().saturating_sub(began) >= BATCH_TIME;
+        answers.push(first(snapshot.as_deref()));
+        self.note_first_read(is_late());
+        for job in jobs {
+            if is_late() {
                 self.spawn(|_| vec![job]);
+            } else {
+                answers.push(job(snapshot.as_deref()));
             }
         }
         answers.into_iter().for_each(|hand_over| hand_over());
+    }
+
+    /// Threads may overwrite each other's updates, which only delays the score.
+    fn note_first_read(&self, was_slow: bool) {
+        let score = self.slow_score.load(Relaxed);
+        let next = if was_slow { (score + 1).min(SLOW_SCORE_MAX) } else { score.saturating_sub(1) };
+        self.slow_score.store(next, Relaxed);
     }
 }
 
