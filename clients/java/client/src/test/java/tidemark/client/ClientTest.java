@@ -129,7 +129,8 @@ class ClientTest extends Support {
         indexes.list().stream().map(index -> index.getDefinition().getName()).toList());
     assertTrue(indexes.createHoldingEvents("all", List.of("sku")).getDefinition().getHoldsEvents());
     var partial = indexes.createHoldingEvents("some", List.of("sku"), eventType("Paid"));
-    assertTrue(partial.getDefinition().getHoldsEvents() && partial.getDefinition().hasWhere());
+    assertTrue(partial.getDefinition().getHoldsEvents());
+    assertEquals(1, partial.getDefinition().getConditionsCount());
   }
 
   @Test
