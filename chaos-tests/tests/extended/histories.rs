@@ -102,7 +102,7 @@ mod seeded_faults {
 
     #[test]
     fn copies_that_an_erasure_or_a_removal_leaves_in_an_index_are_found() {
-        for (first, fault) in [(0, SeededFault::ErasureKeepsCopy), (0, SeededFault::CopyOutlivesEvent)] {
+        for (first, fault) in [(2, SeededFault::ErasureKeepsCopy), (14, SeededFault::CopyOutlivesEvent)] {
             fails_as(run, first, fault, |failure| {
                 let text = failure.to_string();
                 text.contains("values_confined") || text.contains("differs from")

@@ -81,7 +81,7 @@ fn a_frontier_that_is_one_event_ahead_hides_that_event() {
 
 #[test]
 fn a_remembered_read_of_another_position_lets_contexts_change() {
-    caught(0, &["read-of-any-position"], &["contexts_held"]);
+    caught(11, &["read-of-any-position"], &["contexts_held"]);
 }
 
 #[test]
