@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, make_dataclass, replace
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from enum import Enum
+from itertools import product
 
 import pydantic
 import pytest
@@ -122,6 +123,49 @@ def test_populate_by_name_is_no_rename_and_still_finds_what_it_reads(tidemark, c
     assert (client.count(boundary, orders), caplog.records) == (2, [])
     for name in ("lines.item_id", "lines.itemId"):
         assert client.erase(boundary, orders, fields=name).erasure.events == 2
+
+
+class Home(pydantic.BaseModel):
+    model_config = Line.model_config
+    post_code: str | None = None
+    street: str | None = pydantic.Field(None, alias="town")
+    town: str | None = pydantic.Field(None, alias="city")
+
+
+class Settled(pydantic.BaseModel):
+    model_config = Line.model_config
+    main_home: Home
+
+
+@pytest.mark.parametrize("name", ["main_home.post_code", "mainHome.postCode"])
+def test_an_erasure_reaches_each_mixture_of_spellings_that_populate_by_name_reads(client, boundary, name):
+    """An erasure sent a path only wholly in aliases and wholly in names of the code, and so left mixed ones stored."""
+    spellings = product(["main_home", "mainHome"], ["post_code", "postCode"])
+    client.save(boundary, [NewEvent("Settled", {home: {code: "LS9 9ZZ"}}) for home, code in spellings])
+    settled = select(Settled)
+    plan = client.erase(boundary, settled, fields=name)
+    assert list(plan.report.warnings) == []
+    client.erase(boundary, settled, fields=name, confirm=plan.erasure.id)
+    assert [settled.decode(event).main_home.post_code for event in client.read(boundary)] == [None] * 4
+
+
+def test_an_erasure_spares_a_field_whose_alias_is_the_name_of_the_erased_one(client, boundary):
+    client.save(boundary, NewEvent("Settled", {"mainHome": {"town": "Mill Lane", "city": "Leeds"}}))
+    plan = client.erase(boundary, select(Settled), fields="main_home.town")
+    client.erase(boundary, select(Settled), fields="main_home.town", confirm=plan.erasure.id)
+    assert [event.json() for event in client.read(boundary)] == [{"mainHome": {"town": "Mill Lane"}}]
+
+
+def test_an_erasure_is_refused_if_a_mixture_of_spellings_is_a_field_of_another_class(client, boundary):
+    depot = make_dataclass("Depot", [("zone", str, field(metadata={"stored_as": "postCode"}))])
+    assigned = make_dataclass("Assigned", [("main_home", depot)])
+    with pytest.raises(TypeError, match=r"two fields, because main_home\.zone is stored as main_home\.postCode"):
+        client.erase(boundary, select(Settled, assigned), fields="main_home.post_code")
+
+    home = make_dataclass("Home", [("post_code", str)])
+    left = make_dataclass("Left", [("main_home", home)])
+    client.save(boundary, [Settled(main_home=Home(post_code="LS1 1AA")), left(home("LS9 9ZZ"))])
+    assert client.erase(boundary, select(Settled, left), fields="main_home.post_code").erasure.events == 2
 
 
 class Linked(pydantic.BaseModel):

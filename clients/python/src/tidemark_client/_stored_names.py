@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Callable, Iterable
 
-from tidemark_client._fields import Field, parts_within
+from tidemark_client._fields import Field, fields_of, parts_within
 from tidemark_client._selection import Selection
 
 _PLAIN = re.compile(r"[A-Za-z][\w.-]*", re.ASCII)
@@ -20,10 +20,7 @@ def stored_names(query: object, name: str) -> list[str]:
     for stored in sorted({*found, name}):
         owners = {owner for cls in classes for owner in _followed(cls, stored.split("."), _as_stored, _in_code)}
         if other := min(owners - {name}, default=None):
-            raise TypeError(
-                f"{name} may mean two fields, because {other} is stored as {stored}: "
-                "select one class at a time, or give a built query and the stored name"
-            )
+            raise _ambiguity(name, other, stored)
     return sorted(found)
 
 
@@ -60,19 +57,53 @@ def without_expected_warnings(query: object, fields: Iterable[str], warnings: It
 
 
 def _other_spellings(query: object, name: str) -> list[str]:
-    """The stored names, and those that pydantic's `populate_by_name` reads too."""
+    """The stored names, and each mixture of aliases and names in the code that pydantic's `populate_by_name` reads.
+
+    Raises a `TypeError` if a selected class stores another field under such a mixture.
+    """
+    classes = _classes_of(query)
     stored = stored_names(query, name)
-    paths = ((cls, one.split(".")) for cls in _classes_of(query) for one in stored)
-    also_read = {path for cls, keys in paths for path in _followed(cls, keys, _as_stored, _as_also_read)}
-    return sorted({*stored, *also_read} - {name})
+    paths = [(cls, one.split(".")) for cls in classes for one in stored]
+    meant = {path for cls, keys in paths for path in _followed(cls, keys, _as_stored, _in_code)}
+    read = {path for cls, keys in paths for path in _followed(cls, keys, _as_stored, _as_read)}
+    for spelling in sorted(read - {name, *stored}):
+        if others := _fields_stored_as(classes, spelling) - meant:
+            raise _ambiguity(name, min(others), spelling)
+    return sorted({*stored, *read} - {name})
+
+
+def _ambiguity(name: str, other: str, stored: str) -> TypeError:
+    return TypeError(
+        f"{name} may mean two fields, because {other} is stored as {stored}: "
+        "select one class at a time, or give a built query and the stored name"
+    )
+
+
+def _fields_stored_as(classes: list[type], path: str) -> set[str]:
+    """The names in the code of the fields that are stored under exactly this path."""
+    keys = path.split(".")
+    owners = [cls for cls in classes if _stores(cls, keys)]
+    return {name for cls in owners for name in _followed(cls, keys, _as_stored, _in_code)}
+
+
+def _stores(hint: object, keys: list[str]) -> bool:
+    """Whether a value of this type has a place for each of the stored keys, one within the other."""
+    if not keys:
+        return True
+    inner_hints = (inner for field, inner in parts_within(hint) if field is None or keys[0] in _as_stored(field))
+    return any(_stores(inner, keys[1:]) for inner in inner_hints)
 
 
 def _classes_of(query: object) -> list[type]:
     return [codec.cls for codec in query._codecs.values()] if isinstance(query, Selection) else []
 
 
-def _as_also_read(field: Field) -> list[str]:
-    return _in_code(field) if field.takes_own_name else _as_stored(field)
+def _as_read(field: Field) -> list[str]:
+    """The stored name, and with `populate_by_name` the one in the code, unless a sibling is stored under that."""
+    is_taken = any(field.name in _as_stored(sibling) for sibling in fields_of(field.owner).values())
+    if field.takes_own_name and not is_taken:
+        return [*_as_stored(field), field.name]
+    return _as_stored(field)
 
 
 def _in_code(field: Field) -> list[str]:
@@ -86,11 +117,15 @@ def _as_stored(field: Field) -> list[str]:
 def _followed(
     hint: object, keys: list[str], source: Callable[[Field], list[str]], target: Callable[[Field], list[str]]
 ) -> set[str]:
-    """Spells a path the other way. It is empty if `hint` lacks the first key; unknown keys further down stay."""
+    """Spells a path in each combination of the names that `target` gives for its fields.
+
+    The result is empty if `hint` lacks the first key. Unknown keys further down stay.
+    """
     paths: set[str] = set()
     for field, inner in parts_within(hint):
-        if field is None or source(field) == keys[:1]:
-            first = keys[:1] if field is None else target(field)
+        if field is None or keys[0] in source(field):
+            firsts = keys[:1] if field is None else target(field)
             rests = _followed(inner, keys[1:], source, target) if keys[1:] else set()
-            paths.update(".".join([*first, *rest]) for rest in [[one] for one in rests] or [keys[1:]])
+            tails = [[rest] for rest in rests] or [keys[1:]]
+            paths.update(".".join([first, *tail]) for first in firsts for tail in tails)
     return paths
