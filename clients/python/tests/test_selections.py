@@ -4,7 +4,7 @@ import enum
 import operator
 import random
 from dataclasses import dataclass, field, make_dataclass
-from datetime import UTC, date, datetime
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from functools import reduce
 from typing import Annotated, Any, Literal
@@ -429,3 +429,23 @@ def test_a_cached_state_may_have_a_timespan(tidemark, caplog):
     longest = select(Took).fold(Timespan(), lambda longest, e: max(longest, e.time), Cached("longest", 1))
     assert [tidemark.client.state(tidemark.boundary, longest) for _ in range(2)] == [Timespan(seconds=2)] * 2
     assert not caplog.records
+
+
+@pytest.mark.parametrize("is_model", [False, True])
+@pytest.mark.parametrize(("declared", "given"), [(timedelta, Timespan), (Timespan, timedelta)])
+def test_a_duration_is_compared_in_the_form_of_its_field(client, boundary, is_model, declared, given):
+    """A `Timespan` equals a `timedelta`, but was compared as nanoseconds with the stored string, and found nothing."""
+    hints = {"time": declared, "pause": declared | None, "laps": list[declared]}
+    if is_model:
+        ran = pydantic.create_model("Ran", **{name: (hint, ...) for name, hint in hints.items()})
+    else:
+        ran = make_dataclass("Ran", hints.items())
+    for seconds in (5, 6, 7):
+        duration = declared(seconds=seconds)
+        client.save(boundary, ran(time=duration, pause=duration, laps=[duration]))
+    operand = given(seconds=5)
+    assert client.count(boundary, select(ran).where(lambda e: e.time == operand)) == 1
+    assert client.count(boundary, select(ran).where(lambda e: e.pause == operand)) == 1
+    assert client.count(boundary, select(ran).where(lambda e: e.time != operand)) == 2
+    with pytest.raises(TypeError, match="the field holds list"):
+        select(ran).where(lambda e: e.laps == operand)

@@ -4,7 +4,7 @@ import contextlib
 import operator
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from decimal import Decimal, InvalidOperation
 from typing import Any
 
@@ -12,6 +12,7 @@ from tidemark_client._fields import as_stored
 from tidemark_client._query import text_of
 from tidemark_client._same_value import difference
 from tidemark_client._stored_field import NUMBERS, StoredField, Untranslatable, kind_of
+from tidemark_client._timespan import Timespan
 
 _OPERATORS: dict[str, Callable[[Any, Any], bool]] = {
     "eq": operator.eq,
@@ -41,6 +42,8 @@ def operand_of(field: StoredField, how: str, value: Any) -> Operand:
         return Operand(None)
     if how == "eq" and type(value) is field.verbatim:
         return Operand(value, text_of(value))
+    if isinstance(value, timedelta):
+        value = _as_declared_duration(field, value)
     if field.is_untyped and how != "eq":
         return _as_given(value)
     if how == "prefix" or (typed := _as_declared(field, how, value)) is None:
@@ -100,6 +103,17 @@ def _as_declared(field: StoredField, how: str, value: Any) -> Any:
             return value if field.is_unchanged else cls(number)
         return value if how != "eq" and field.is_unchanged else None
     return None
+
+
+def _as_declared_duration(field: StoredField, duration: timedelta) -> timedelta:
+    """Converts to the field's class of durations. A `Timespan` equals a `timedelta`, but is stored in another form."""
+    is_plain = timedelta in field.field.classes
+    is_timespan = Timespan in field.field.classes
+    if is_timespan and not is_plain:
+        return Timespan.of(duration)
+    if is_plain and not is_timespan and isinstance(duration, Timespan):
+        return timedelta(duration.days, duration.seconds, duration.microseconds)
+    return duration
 
 
 def _check_read_back(field: StoredField, how: str, value: object, stored: object) -> None:
