@@ -28,7 +28,7 @@ const ANYTHING: Schema = { "~standard": { version: 1, vendor: "tidemark", valida
 
 /** The objects that the schema may stand for; nothing if it hides them, as a transformation does. */
 export function objectsOf(schema: Schema, isInArray = false): ObjectPart[] | undefined {
-  if (Array.isArray(schema.pipe) && schema.pipe.some(({ kind }) => kind === "transformation")) return undefined;
+  if (hasTransformation(schema)) return undefined;
   const fields = schema.shape ?? schema.entries;
   if (typeof fields === "object" && fields && Object.values(fields).every(isSchema)) {
     return [{ schema, fields: fields as Record<string, Schema>, isInArray }];
@@ -57,6 +57,13 @@ export function choicesOf(schema: Schema): unknown[] | undefined {
   return Array.isArray(schema.options) && !schema.options.some(isSchema) ? schema.options : undefined;
 }
 
+/** Whether the schema, or that of its elements, shows that it reads a string as a string. */
+export function isPlainString(schema: Schema): boolean {
+  if (hasTransformation(schema)) return false;
+  const inner = innerOf(schema) ?? schema.element ?? schema.item;
+  return isSchema(inner) ? isPlainString(inner) : schema.type === "string";
+}
+
 /** The Standard JSON Schema of the input at these keys, if the library has one. */
 export function jsonSchemaAt(schema: Schema, keys: readonly PropertyKey[]): Record<string, unknown> | undefined {
   type Node = Record<string, unknown> & { properties?: Record<PropertyKey, Node> };
@@ -67,6 +74,11 @@ export function jsonSchemaAt(schema: Schema, keys: readonly PropertyKey[]): Reco
   } catch {
     return undefined;
   }
+}
+
+/** Whether it is a pipe of Valibot that may change the value. */
+function hasTransformation({ pipe }: Schema): boolean {
+  return Array.isArray(pipe) && pipe.some(({ kind }) => kind === "transformation");
 }
 
 function innerOf(schema: Schema): Schema | undefined {

@@ -69,9 +69,13 @@ export class StoredField {
 
   /** How a stored value would be saved after it was decoded. Nothing if it is rejected, or if that is not known. */
   saved(stored: unknown): unknown[] | undefined {
-    const reading = syncOnly(this.leaf.read(this.isArray ? [stored] : stored));
-    const forms = typeof reading === "string" ? [] : savedForms(reading.value);
-    return forms.length > 0 ? forms.flat() : undefined;
+    return savedOf(syncOnly(this.readOne(stored)));
+  }
+
+  /** As `saved`, but a promise if the schema is asynchronous. */
+  savedEventually(stored: unknown): unknown[] | undefined | Promise<unknown[] | undefined> {
+    const reading = this.readOne(stored);
+    return reading instanceof Promise ? reading.then(savedOf) : savedOf(reading);
   }
 
   /** The fields that decide whether two of its objects are equal. Nothing if it may have any. */
@@ -79,6 +83,11 @@ export class StoredField {
     const [object, ...others] = (this.leaf.keys.length === 0 && objectsOf(this.leaf.schema)) || [];
     if (!object || others.length > 0 || object.isInArray || otherKeysOf(object.schema)) return undefined;
     return Object.keys(object.fields);
+  }
+
+  /** Reads a stored value of the field, or one element if it is an array. */
+  private readOne(stored: unknown): Reading | Promise<Reading> {
+    return this.leaf.read(this.isArray ? [stored] : stored);
   }
 
   private takesVacantObject(probe: Probe): boolean {
@@ -149,6 +158,12 @@ function hiddenChild(schema: Schema, parent: readonly PropertyKey[], key: string
   const [plain, listed] = [new Probe(schema, [...parent, key]), new Probe(schema, [...parent, 0, key])];
   const isInArray = plain.isUnreachable() && !listed.isUnreachable();
   return { probe: isInArray ? listed : plain, isInArray };
+}
+
+/** The stored form of what was read, or of its elements. Nothing if there is none. */
+function savedOf(reading: Reading): unknown[] | undefined {
+  const forms = typeof reading === "string" ? [] : savedForms(reading.value);
+  return forms.length > 0 ? forms.flat() : undefined;
 }
 
 /** None for what cannot be saved, such as the invalid Date that a transformation makes of nothing. */

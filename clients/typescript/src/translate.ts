@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { ALWAYS, type Alternatives, both, negation, type Tag } from "./alternatives.js";
 import { Decimal } from "./exact.js";
 import { SAMPLES } from "./probe.js";
+import { isPlainString } from "./schema-parts.js";
 import { hasValue, holds, isNumeric, isObject, storedForm, storedKind } from "./stored.js";
 import { NeverMatches, type Step, type StoredField, Untranslatable, type Vacant } from "./stored-field.js";
 
@@ -13,7 +14,7 @@ const WHOLE_MILLISECOND = /^(\d{4}-\d\d-\d\dT[\d:]{8}\.\d{3})000000Z$/;
 export type FieldsOf = (path: string) => StoredField[];
 
 export class Translator {
-  /** Each rejects if an asynchronous schema turns out to give a missing field a value that the query overlooks. */
+  /** Each rejects if an asynchronous schema turns out to read a missing field or a time otherwise than the query assumes. */
   readonly doubts: Promise<void>[] = [];
 
   constructor(private readonly fieldsOf: FieldsOf) {}
@@ -35,18 +36,18 @@ export class Translator {
     const isScalar = typeof value !== "object" || value instanceof Date || Decimal.isDecimal(value);
     if (!isScalar && operator !== "eq")
       throw new Untranslatable("its stored form may not keep the order of its values");
-    return isObject(stored)
-      ? this.equalObject(path, stored)
-      : this.compared(path, operator, stored, textOf(value, stored));
+    return isObject(stored) ? this.equalObject(path, value, stored) : this.compared(path, operator, value, stored);
   }
 
-  private compared(path: string, operator: string, stored: unknown, text: string): Alternatives {
+  private compared(path: string, operator: string, value: unknown, stored: unknown): Alternatives {
+    const text = textOf(value, stored);
+    const isDate = value instanceof Date;
     const found: Alternatives[] = [];
     let never = new NeverMatches("the schema has no such field");
     for (const field of this.fieldsOf(path)) {
       try {
         const operand = operator === "exists" ? stored : operandOf(field, operator, stored, text);
-        found.push(new Comparison(field, operator, operand, text, this.doubts).below(0, ""));
+        found.push(new Comparison(field, operator, operand, text, isDate, this.doubts).below(0, ""));
       } catch (error) {
         if (!(error instanceof NeverMatches)) throw error;
         never = error;
@@ -84,7 +85,7 @@ export class Translator {
   }
 
   /** Each field of the object's schema must be equal, also one that the value leaves out. */
-  private equalObject(path: string, stored: Record<string, unknown>): Alternatives {
+  private equalObject(path: string, value: unknown, stored: Record<string, unknown>): Alternatives {
     const [field, ...others] = this.fieldsOf(path);
     if (!field) throw new NeverMatches("the schema has no such field");
     const keys = field.keysBelow();
@@ -92,7 +93,7 @@ export class Translator {
       throw new Untranslatable("its fields alone do not tell whether two values are equal; compare them one by one");
     }
     const parts = [...new Set([...Object.keys(stored), ...keys])];
-    return parts.map((key) => this.translate(`${path}.${key}`, "eq", stored[key] ?? null)).reduce(both, ALWAYS);
+    return parts.map((key) => this.translate(`${path}.${key}`, "eq", partOf(value, stored, key))).reduce(both, ALWAYS);
   }
 
   private mayLackValue(path: string): boolean {
@@ -106,6 +107,8 @@ class Comparison {
     private readonly operator: string,
     private readonly stored: unknown,
     private readonly text: string,
+    /** Whether the caller has given the operand as a `Date`. */
+    private readonly isDate: boolean,
     private readonly doubts: Promise<void>[],
   ) {}
 
@@ -137,9 +140,10 @@ class Comparison {
 
   private tagsFor(name: string): Tag[] {
     const { operator, text: value } = this;
-    const milliseconds = this.millisecondsOfTime();
+    const dependsOnFinerDigits = ["eq", "gt", "lte"].includes(operator);
+    const milliseconds = dependsOnFinerDigits && this.millisecondsOfTime();
     if (milliseconds && operator === "eq") return [{ name, operator: "prefix", value: milliseconds }];
-    if (milliseconds && ["gt", "lte"].includes(operator)) return [{ name, operator, value: `${milliseconds}999999Z` }];
+    if (milliseconds) return [{ name, operator, value: `${milliseconds}999999Z` }];
     const tag = { name, operator: operator === "eq" ? "" : operator, value };
     // `n=10` finds 10 and "10", but only a text has a beginning.
     const isAmbiguous =
@@ -152,7 +156,28 @@ class Comparison {
   /** The beginning of the operand, if it is a time and the field reads every time with that beginning as it. */
   private millisecondsOfTime(): string | undefined {
     const beginning = WHOLE_MILLISECOND.exec(this.text)?.[1];
-    return beginning && this.field.saved(`${beginning}999999Z`)?.includes(this.text) ? beginning : undefined;
+    return beginning && this.readsAsOperand(`${beginning}999999Z`) ? beginning : undefined;
+  }
+
+  /**
+   * Whether the field drops the finer digits of this time. An asynchronous schema answers too late for the query, so it is
+   * assumed to do so if it is compared with a `Date` and is no plain string. A doubt checks that assumption.
+   */
+  private readsAsOperand(time: string): boolean {
+    const saved = this.field.savedEventually(time);
+    if (!(saved instanceof Promise)) return saved?.includes(this.text) ?? false;
+    const assumed = this.isDate && !isPlainString(this.field.leaf.schema);
+    const checked = saved.then((forms) => {
+      if (forms === undefined || forms.includes(this.text) === assumed) return;
+      throw new Untranslatable(
+        "its schema tells too late whether it keeps the finer digits of a time; make it synchronous, or give a value " +
+          "of the field's type",
+      );
+    });
+    // The selection reports it, unless the translation fails for another reason first.
+    checked.catch(() => {});
+    this.doubts.push(checked);
+    return assumed;
   }
 
   /** What the comparison gives if nothing exists at this step. Nothing if such an event cannot be decoded. */
@@ -183,6 +208,14 @@ class Comparison {
     if (this.operator === "exists" || (vacant === "fresh" && this.operator === "eq")) return this.operator === "exists";
     throw new Untranslatable("its default is not constant, so old events may not match");
   }
+}
+
+/** The operand for one field of a compared object: its stored form, except that each `Date` stays one. */
+function partOf(value: unknown, stored: Record<string, unknown>, key: string): unknown {
+  const given: Record<string, unknown> = Object(value);
+  const mayHaveDate = given[key] instanceof Date || isObject(stored[key]);
+  const isStoredByField = typeof given.toJSON !== "function" && Object.hasOwn(stored, key);
+  return mayHaveDate && isStoredByField ? given[key] : (stored[key] ?? null);
 }
 
 /** Whether every event that can be decoded has the field, perhaps by its default. */

@@ -344,6 +344,39 @@ test("a default that a schema hides or tells late is not overlooked", async (t) 
   await assert.rejects(client.state(boundary, events.select("Late").where({ shop: "main" }).latest()), /synchronous/);
 });
 
+// A condition on a time once missed the event that it was read from, if the field's schema was asynchronous.
+test("an asynchronous schema finds the finer times that it reads as the operand, or is refused", async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const { client, boundary } = await newBoundary(t);
+  const [whole, finer] = ["2026-01-31T10:15:00.000000000Z", "2026-01-31T10:15:00.000123456Z"];
+  for (const at of [whole, finer]) await client.save(boundary, { type: "Rang", data: { at, call: { at } } });
+  const selectionOf = (object, at) => tm.defineEvents({ Rang: object({ at, call: object({ at }) }) }).select();
+  const count = (selection) => {
+    const counted = selection.fold(Number, (sum) => sum + 1);
+    return client.state(boundary, counted);
+  };
+  const at = new Date(whole);
+  const accept = async () => true;
+  const toDate = v.transform((text) => new Date(text));
+
+  const refined = selectionOf(z.object, z.coerce.date().refine(accept));
+  const piped = selectionOf(v.objectAsync, v.pipeAsync(v.string(), toDate));
+  for (const dates of [refined, piped]) {
+    for (const [operator, expected] of Object.entries({ eq: 2, ne: 0, gt: 0, gte: 2, lt: 0, lte: 2 })) {
+      assert.equal(await count(dates.where("at", (field) => field[operator](at))), expected, operator);
+    }
+    assert.equal(await count(dates.where({ call: { at } })), 2);
+    await assert.rejects(count(dates.where({ at: whole })), /synchronous/);
+  }
+
+  const texts = selectionOf(z.object, z.string().refine(accept));
+  for (const operand of [at, whole]) assert.equal(await count(texts.where({ at: operand })), 1);
+  const keep = async (text) => text;
+  const transformed = selectionOf(z.object, z.string().transform(keep));
+  assert.equal(await count(transformed.where({ at: whole })), 1);
+  await assert.rejects(count(transformed.where({ at })), /synchronous/);
+});
+
 test("arrays of objects and keys with dots are found in any schema", () => {
   const Listed = z.object({
     "a.b": z.int().default(1),
