@@ -19,9 +19,13 @@ interface Parts extends Schema {
     valueType?: Parts;
     items?: Parts[];
     rest?: Parts;
+    transform?: unknown;
   };
   value?: unknown;
 }
+
+/** The actions of Valibot that make another value of null, as `z.coerce` does. */
+const CONVERSIONS: unknown[] = ["to_date", "to_number", "to_string", "to_boolean"];
 
 const verdicts = new WeakMap<Schema, Verdict>();
 const roots = new WeakMap<Schema, Place>();
@@ -121,8 +125,10 @@ function isMissing(schemas: Schema[], path: string[], isElement: boolean): boole
   const taker = all.indexOf("taken");
   if (taker >= 0 && !schemas.slice(0, taker).some(coercesNull)) return false;
   if (all.includes("missing") && !isElement) return true;
-  if (!schemas.some(coercesNull)) return false;
-  throw new TypeError(`${path.join(".")}: is null, which z.coerce would turn into another value: make it nullable`);
+  const coercing = schemas.find(coercesNull);
+  if (!coercing) return false;
+  const coercion = coercing["~standard"].vendor === "zod" ? "z.coerce" : "its schema";
+  throw new TypeError(`${path.join(".")}: is null, which ${coercion} would turn into another value: make it nullable`);
 }
 
 function verdictOf(schema: Schema): Verdict {
@@ -156,11 +162,11 @@ function throwsOnNull(schema: Schema): boolean {
   }
 }
 
-/** Whether a null reaches a `z.coerce`. */
+/** Whether a null reaches a `z.coerce`, or a conversion of Valibot. */
 function coercesNull(schema: Schema): boolean {
-  const { def, options } = schema as Parts;
-  if (def?.coerce) return true;
-  if (def?.type === "nullable") return false;
+  const { def, options, type } = schema as Parts;
+  if (def?.coerce || convertsNull(schema)) return true;
+  if (def?.type === "nullable" || type === "nullable" || type === "nullish") return false;
   const inner = inputOf(schema);
   if (inner && def?.out && coercesNull(def.out) && passesNull(inner)) return true;
   if (inner) return coercesNull(inner);
@@ -168,6 +174,14 @@ function coercesNull(schema: Schema): boolean {
   const first =
     def?.type === "union" && (options as Schema[]).find((one) => new Probe(one, []).read(null) !== "rejected");
   return first ? coercesNull(first) : false;
+}
+
+/** Whether it is a pipe of Valibot whose first schema hands a null to a conversion. */
+function convertsNull({ pipe }: Schema): boolean {
+  if (!Array.isArray(pipe)) return false;
+  const [first, ...steps] = pipe;
+  const next = steps.find(({ kind }) => kind !== "validation" && kind !== "metadata");
+  return CONVERSIONS.includes(next?.type) && passesNull(first);
 }
 
 function passesNull(schema: Schema): boolean {
@@ -186,9 +200,18 @@ function inputOf(schema: Schema): Schema | undefined {
   return (wrapped ?? def?.innerType ?? def?.in) as Schema | undefined;
 }
 
+/** The second step of a pipe of Zod, if the first one hands on all data as it is. A codec changes it in between. */
+function decidingStepOf({ def }: Parts): Schema | undefined {
+  if (!def?.in || def.transform) return undefined;
+  const hasFields = Object.keys(fieldsOf(def.in) ?? {}).length > 0;
+  const ofAllValues = (def.in.def?.catchall ?? def.in) as Schema;
+  const takesAnything = ofAllValues.type === "any" || ofAllValues.type === "unknown";
+  return takesAnything && !hasFields ? def.out : undefined;
+}
+
 /** The schemas without their wrappers, and each option of a union by itself. */
 function alternativesOf(schema: Schema): Schema[] {
-  const inner = inputOf(schema);
+  const inner = decidingStepOf(schema) ?? inputOf(schema);
   if (inner) return alternativesOf(inner);
   const options = Array.isArray(schema.options) && !choicesOf(schema) ? (schema.options as Schema[]) : undefined;
   return options ? options.flatMap(alternativesOf) : [schema];

@@ -183,3 +183,28 @@ test("a null is no value in unions, tuples, pipes and optional decimals", async 
   assert.equal(await read(z.string().nullish().pipe(time.optional()), null), undefined);
   assert.equal(await read(z.transform(tm.toDecimal).optional(), null), undefined);
 });
+
+// These schemas once read null as 1970, because the coercion is not their first step.
+test("a null is no value behind a step that takes anything", async () => {
+  const [required, optional] = [z.object({ at: z.coerce.date() }), z.object({ at: z.coerce.date().optional() })];
+  for (const first of [z.any(), z.unknown(), z.looseObject({})]) {
+    await assert.rejects(read(first.pipe(required), { at: null }), /at: is null/);
+    await assert.rejects(
+      read(z.object({ inner: first.pipe(required) }), { inner: { at: null } }),
+      /inner\.at: is null/,
+    );
+    assert.deepEqual(await read(first.pipe(optional), { at: null }), {});
+  }
+  const mended = z.codec(z.any(), required, { decode: ({ at }) => ({ at: at ?? 5 }), encode: (data) => data });
+  assert.deepEqual(await read(mended, { at: null }), { at: new Date(5) });
+
+  for (const conversion of [v.toDate(), v.toNumber(), v.toString(), v.toBoolean()]) {
+    const at = v.pipe(v.unknown(), conversion);
+    await assert.rejects(read(v.object({ at }), { at: null }), /at: is null/);
+    assert.deepEqual(await read(v.object({ at: v.optional(at) }), { at: null }), {});
+    assert.deepEqual(await read(v.object({ at: v.nullable(at) }), { at: null }), { at: null });
+  }
+  const orFive = v.transform((stored) => stored ?? 5);
+  const chosen = v.object({ at: v.pipe(v.unknown(), orFive, v.toDate()) });
+  assert.deepEqual(await read(chosen, { at: null }), { at: new Date(5) });
+});
