@@ -1,4 +1,5 @@
 # Commands for people and for CI. Each installs what it needs; `make help` lists them.
+# macOS has GNU make 3.81, so this file and the one that it includes use nothing newer.
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
@@ -17,6 +18,12 @@ targets_release = --release -p tidemark-node -p tidemark-chaos-tests --bins
 prepare_sqlite = scripts/system-packages.sh base &&
 prepare_rocksdb = scripts/with-rocksdb.sh
 
+# PORTABLE=yes selects the fallbacks for macOS on Linux. The environment is not checked, because RocksDB's own build has such a variable too.
+portable = $(if $(filter yes,$(PORTABLE)), --features portable)
+ifeq ($(origin PORTABLE),command line)
+  $(if $(filter-out yes no,$(PORTABLE)),$(error PORTABLE is $(PORTABLE), but must be yes or no))
+endif
+
 # These usually build from nothing, where incremental compilation and its 256 units per crate cost a tenth of the time.
 demo test verify: export CARGO_INCREMENTAL ?= 0
 demo test verify: export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
@@ -30,8 +37,8 @@ help help-faults:
 	  $(if $(filter help,$@),Makefile,chaos-tests/Makefile)
 
 demo: engine = $(or $(ENGINE),sqlite)
-demo: ## Imports real flights into three nodes, kills the leader, checks the data (ENGINE=sqlite or rocksdb)
-	$(call build,program,$(engine))
+demo: ## Imports real flights into three nodes, kills the leader, checks the data (ENGINE=sqlite or rocksdb, PORTABLE=yes)
+	$(call build,program,$(engine))$(portable)
 	$(target_dir)/debug/tidemark demo --engine $(engine)
 
 docs: ## Writes the API references of the clients into target/doc
@@ -54,9 +61,9 @@ quick: ## Runs the unit and integration tests of one crate, and compiles increme
 	$(if $(wildcard $(CRATE)/src/lib.rs),,$(error name the folder of a crate: make quick CRATE=raft FILTER=snapshot))
 	@scripts/system-packages.sh base
 	CARGO_INCREMENTAL=1 PROPERTY_CASES_PERCENT=$(or $(PROPERTY_CASES_PERCENT),10) \
-	  cargo test --locked --manifest-path $(CRATE)/Cargo.toml --lib $(suites:%=--test %) -- $(FILTER)
+	  scripts/setup/with-open-files.sh cargo test --locked --manifest-path $(CRATE)/Cargo.toml --lib $(suites:%=--test %) -- $(FILTER)
 
-test: ## Runs the integration tests on SQLite, with three-node clusters; needs only Rust and a C compiler
+test: ## Runs the integration tests on SQLite, with three-node clusters; needs only Rust and a C compiler (PORTABLE=yes)
 lint: ## Checks formatting, lints, documentation, generated code and dependencies
 test-rust: ## Runs all Rust tests on both engines
 test-faults: ## Runs short fault tests on real processes, and the demos; partitions need root

@@ -22,7 +22,7 @@
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
 # Each check looks for a package in the way that the build will use it. Tests set SYSTEM_ROOT, a prefix of the searched
-# directories.
+# directories. The set `base` is also checked on macOS, with bash 3.2.
 set -euo pipefail
 
 # A compiler without the headers of its library, as an image may have, compiles nothing.
@@ -132,10 +132,15 @@ if [ "${1:-base}" = peers ]; then
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 fi
 if [ "$only_print" = yes ]; then
-    printf '%s\n' "${missing[*]}"
+    # To bash 3.2, an empty array is unset.
+    printf '%s\n' "${missing[*]:-}"
     exit 0
 fi
 [ ${#missing[@]} -eq 0 ] && exit 0
+if [ "${1:-base}" = base ] && [ "$(uname -s)" = Darwin ]; then
+    echo "a C compiler or make is missing: run xcode-select --install, then run this again" >&2
+    exit 1
+fi
 if ! command -v apt-get >/dev/null; then
     echo "missing: ${missing[*]} (Debian names); install what your system calls them, then run this again" >&2
     exit 1

@@ -3,6 +3,9 @@
 # file, and ends at the first step that fails.
 #
 # AFTER_TEST=yes leaves out what `make test` and `make demo` have just run. `nightly` reads MINUTES, SEED and ONLY.
+# PORTABLE=yes makes `test` select the fallbacks for macOS on Linux.
+#
+# The tier `test` also runs on macOS, so it uses only bash 3.2 and the flags that BSD tools have. The other tiers need Linux.
 #
 # The workspace is compiled twice: with its default features for `test` and the demo, and with all features for the other tiers.
 set -euo pipefail
@@ -15,8 +18,9 @@ everything=(--locked --workspace --features "full,seeded-faults")
 everything+=(--config profile.dev.package.validit.debug-assertions=false)
 # Without unit tests, for which each crate is compiled a second time.
 first_tests=(--locked --workspace --test suite --test integration)
+[ "${PORTABLE:-}" != yes ] || first_tests+=(--features portable)
 # Most tests of nodes wait half of their time.
-threads=$((2 * $(nproc)))
+threads=$((2 * $(getconf _NPROCESSORS_ONLN)))
 baselines=(8900afc 2d6b887 588dd32 9813c1de)
 # Flags from outside would replace those of .cargo/config.toml and compile everything anew.
 unset RUSTFLAGS RUSTDOCFLAGS
@@ -25,15 +29,31 @@ export CARGO_TERM_PROGRESS_WHEN=never PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} 
 built=$(mktemp -d)
 linting='' lints_beside=false
 [[ " $* " != *" lint "?* ]] || lints_beside=true
-trap 'kill -- ${linting:+"-$linting"} $(jobs -p) 2>/dev/null || true; rm -rf "$built"' EXIT
+has_passed=false
+# Ends what still runs in the background, and removes the copies.
+clean_up() {
+    local status=$?
+    # shellcheck disable=SC2046 # Each job is an argument.
+    kill -- ${linting:+"-$linting"} $(jobs -p) 2>/dev/null || true
+    rm -rf "$built"
+    # After an unset variable, bash 3.2 would let a script with this trap end with status 0.
+    $has_passed || [ "$status" != 0 ] || exit 1
+}
+trap clean_up EXIT
 
 summary=()
-# The processor time of the children that have ended. Linux counts it in hundredths of a second.
-cpu_seconds() { awk '{ print int(($16 + $17) / 100) }' /proc/$$/stat; }
+# Sets `cpu_seconds` to the processor time of the children that have ended.
+measure_cpu() {
+    # A pipe would run `times` in a subshell, which has no children. The second line has their user and system time: "1m2.5s 0m3.1s".
+    times >"$built/times"
+    cpu_seconds=$(awk -F '[ms]' 'NR == 2 { print int(60 * $1 + $2 + 60 * $3 + $4) }' "$built/times")
+}
 # `set -e` does not apply to the function that a step runs: join its parts with `&&`.
 step() {
-    local title=$1 began=$SECONDS used
-    used=$(cpu_seconds)
+    measure_cpu
+    local title=$1
+    local began=$SECONDS
+    local cpu_before=$cpu_seconds
     shift
     printf '\n=== %s\n' "$title"
     if ! "$@"; then
@@ -41,7 +61,8 @@ step() {
         [ -z "${replay:-}" ] || echo "REPLAY: $replay" >&2
         exit 1
     fi
-    summary+=("$(printf '%5d s %5d CPU-s  %s' $((SECONDS - began)) $(($(cpu_seconds) - used)) "$title")")
+    measure_cpu
+    summary+=("$(printf '%5d s %5d CPU-s  %s' $((SECONDS - began)) $((cpu_seconds - cpu_before)) "$title")")
 }
 
 skip() {
@@ -85,8 +106,8 @@ build() { # more targets
 }
 
 tier_test() {
-    local tests=(cargo test "${first_tests[@]}")
-    local -x PROPERTY_CASES_PERCENT=${PROPERTY_CASES_PERCENT:-10}
+    local percent=${PROPERTY_CASES_PERCENT:-10}
+    local tests=(scripts/setup/with-open-files.sh env "PROPERTY_CASES_PERCENT=$percent" cargo test "${first_tests[@]}")
     scripts/system-packages.sh base
     step "build with SQLite" "${tests[@]}" --no-run
     step "integration tests (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" "${tests[@]}" --no-fail-fast -- --test-threads "$threads"
@@ -520,7 +541,9 @@ for tier in "$@"; do
 done
 [ -z "$linting" ] || step "lint, which ran beside the other tiers" finish_linting
 
+has_passed=true
 printf '\n=== passed: %s\n' "$*"
 printf '%s\n' "${summary[@]}"
-printf '%5d s %5d CPU-s  in all\n' "$SECONDS" "$(cpu_seconds)"
+measure_cpu
+printf '%5d s %5d CPU-s  in all\n' "$SECONDS" "$cpu_seconds"
 [ "$*" != test ] || echo "Not run: make lint, make test-rust, make test-faults, make test-clients. make verify runs all tiers."
