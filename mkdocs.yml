@@ -81,6 +81,13 @@ nav:
       - reference/queries.md
       - reference/clients.md
       - reference/types.md
+      - reference/models.md
+      - reference/schemas.md
+      - reference/input-files.md
+      - reference/relays.md
+      - reference/retention.md
+      - reference/erasure.md
+      - reference/archive.md
       - reference/http.md
       - reference/wire-protocol.md
       - reference/command-line.md

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the code blocks of the README and the guides against real nodes, and checks the links to pages in all files.
+"""Runs the code blocks of the README, the guides and their references against real nodes, and checks the links to pages in all files.
 
 Each page gets its own directory, shell and ports, and a node unless it starts its own. By language, a block is:
 
@@ -49,7 +49,13 @@ NOT_RUN = {ROOT / f"docs/guides/{name}.md" for name in ["embedding", "orisun"]}
 GUIDES = sorted(set(ROOT.glob("docs/guides/*.md")) - NOT_RUN - set(TUTORIALS))
 WITH_PYTHON_TOOLS = {ROOT / f"docs/guides/{name}.md" for name in ["analytics", "webhooks"]}
 RECOVERY = ROOT / "docs/operations/disaster-recovery.md"
-PAGES = [RECOVERY, ROOT / "docs/getting-started.md", ROOT / "README.md", *ROOT.glob("docs/concepts/*.md"), *GUIDES]
+OPERATIONS = [ROOT / f"docs/operations/{name}.md" for name in ["archive", "erasure", "retention"]]
+REFERENCES = [
+    ROOT / f"docs/reference/{name}.md"
+    for name in ["archive", "erasure", "input-files", "models", "relays", "retention", "schemas"]
+]
+INTRODUCTIONS = [ROOT / "docs/getting-started.md", ROOT / "README.md", *ROOT.glob("docs/concepts/*.md")]
+PAGES = [RECOVERY, *OPERATIONS, *REFERENCES, *INTRODUCTIONS, *GUIDES]
 RUST_PROGRAM = Path(os.environ.get("RUST_EXAMPLES", TARGET / "debug/examples")).resolve() / "guides"
 CLIENTS = {"python": "python", "ts": "typescript"}
 DEFAULT_ADDRESS = "127.0.0.1:7400"
@@ -211,7 +217,8 @@ def run_block(shell: Shell, page: Path, block: Block, shown: str) -> None:
             raise Mismatch("this is not an excerpt of the page's function in client/examples/guides.rs")
         shell.expect(shlex.join([str(RUST_PROGRAM), page.stem]), shown)
     elif block.language in CLIENTS:
-        if not re.search(r"from_?environment\(\)", block.text, re.IGNORECASE):
+        # The `Server` of the test kit starts a node of its own.
+        if not re.search(r"from_?environment\(\)|with Server\(\)", block.text, re.IGNORECASE):
             raise Mismatch("a program must take its address from the environment, or it could reach the user's node")
         client = CLIENTS[block.language]
         usable = shell.expect(shlex.join([str(ROOT / "scripts/clients.sh"), "usable"])).split()

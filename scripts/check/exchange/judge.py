@@ -154,7 +154,7 @@ class Play:
             yield "strict", error
 
     def _escapes_schema(self, reader: Exchanger, value: Value) -> bool:
-        """The limits of derived schemas that docs/guides/schemas.md states."""
+        """The limits of derived schemas that docs/reference/schemas.md states."""
         has_excess_digits = (reader.client, self.trial.read_as.name) == ("rust", "decimal") and value is not None
         has_own_serializer = (reader.client, self.trial.read_as.name) == ("pydantic", "bytes")
         return self.trial.lacks_required_field or has_excess_digits or has_own_serializer
