@@ -68,12 +68,24 @@ lint: ## Checks formatting, lints, documentation, generated code and dependencie
 test-rust: ## Runs all Rust tests on both engines
 test-faults: ## Runs short fault tests on real processes, and the demos; partitions need root
 test-clients: ## Tests the clients and the examples of the manual
-nightly: ## Tries fresh seeds, fuzzes, and installs the packages, within a time budget (MINUTES=60)
+nightly: ## Checks other platforms, tries fresh seeds, fuzzes, and installs the packages, within a time budget (MINUTES=60)
 test lint test-rust test-faults test-clients nightly:
 	@scripts/test.sh $@
 
 verify: test demo ## Runs the demo and all five tiers, as CI does
 	@AFTER_TEST=yes scripts/test.sh test-rust lint test-faults test-clients
+
+tiers: ## Prints the tiers that cover your changes since a branch or commit (BASE=main, FORMAT=json)
+	@scripts/ci/tiers.sh $(if $(filter json,$(FORMAT)),--json) $(BASE)
+
+ci: ## Runs tiers as CI does, where a skipped test is a failure; needs root (TIERS="lint test-rust", or else all)
+	@.ci/run $(TIERS)
+
+ci-packages: ## Installs the system packages that a Debian container lacks for the jobs of CI
+	@scripts/system-packages.sh java
+
+lint-workflows: ## Checks the GitHub workflows with actionlint; needs it or micromamba
+	@scripts/ci/lint-workflows.sh
 
 audit: ## Looks up the dependencies of all five languages in a database of advisories
 	@scripts/check/audit.sh $(ARGS)
@@ -139,6 +151,12 @@ packages: $(if $(filter no,$(PGO)),release) ## Writes the archive, .deb, image, 
 
 release-check: ## Checks source compatibility, a rolling upgrade and all packages; needs root (PGO=no is quicker)
 	@scripts/test.sh $@
+
+check-tag: ## Checks that a tag names the version of the workspace (TAG=v0.1.0)
+	@scripts/ci/release.sh check-tag "$$TAG"
+
+draft-release: ## Uploads the packages of all architectures to a draft release on GitHub; needs gh (TAG=v0.1.0 PACKAGES=folder)
+	@scripts/ci/release.sh draft "$$TAG" "$$PACKAGES"
 
 upgrade: N ?= 1
 upgrade: ENGINES ?= sqlite rocksdb mixed

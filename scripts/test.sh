@@ -113,7 +113,10 @@ tier_test() {
     step "integration tests (PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED)" "${tests[@]}" --no-fail-fast -- --test-threads "$threads"
 }
 
-script_tests() { scripts/setup/tests/system-packages.sh && scripts/setup/tests/rocksdb-lib.sh; }
+script_tests() {
+    local script
+    for script in scripts/{setup,ci}/tests/*.sh; do "$script" || return; done
+}
 format() { cargo fmt --all --check && cargo fmt --manifest-path benchmarks/competitors/Cargo.toml --check; }
 clippy() { cargo clippy --locked --workspace --all-targets --features full,generator -- -Dwarnings; }
 # With an example and the variables of `cargo clippy`, to reuse all that clippy has checked.
@@ -443,14 +446,43 @@ check_scrubs() {
     step "seeded faults: erased values in a dropped index are found, and then scrubbed" scrubbed_files --seed "$SEED" --seeded-faults
 }
 
+check_workflows() {
+    local replay="make lint-workflows"
+    if command -v actionlint >/dev/null || command -v micromamba >/dev/null; then
+        step "the GitHub workflows pass actionlint" scripts/ci/lint-workflows.sh
+    else
+        skip "the check of the workflows needs actionlint or micromamba"
+    fi
+}
+check_platforms() {
+    local replay="make nightly ONLY=platforms"
+    step "the code compiles for macOS" scripts/platforms/check-macos.sh
+    step "the build for arm64 runs under emulation" scripts/platforms/check-arm64.sh
+    step "the tests pass with the fallbacks for macOS" make test PORTABLE=yes
+}
+
+# Runs one short round of a harness of `chaos`, with the seed of this run.
+short_round() {
+    local replay="make nightly ONLY=$1 SEED=$SEED"
+    step "a short round of chaos $1, with seed $SEED" scripts/ci/short-round.sh "$built/chaos" "$1" "$SEED"
+}
+
 tier_nightly() {
-    local deadline clustered_nats parts=(packages properties nemeses neighbours exchange scrubs histories sites simulations fuzzing) is_privileged=false
+    local parts=(workflows platforms packages catalog recovery boundaries)
+    parts+=(properties nemeses neighbours exchange scrubs histories sites simulations fuzzing)
+    local deadline clustered_nats
+    local is_privileged=false
     MINUTES=${MINUTES:-60} SEED=${SEED:-$((RANDOM << 15 | RANDOM))}
     [[ $MINUTES,$SEED =~ ^(0|[1-9][0-9]{0,4}),(0|[1-9][0-9]{0,14})$ ]] ||
         { echo "MINUTES and SEED must be whole numbers, but are $MINUTES and $SEED" >&2; exit 2; }
     [[ -z ${ONLY:-} || $ONLY != *" "* && " ${parts[*]} " == *" $ONLY "* ]] || { echo "ONLY is $ONLY, but must be one of: ${parts[*]}" >&2; exit 2; }
     wants() { [ "${ONLY:-$1}" = "$1" ]; }
     share() { if [ -n "${ONLY:-}" ]; then echo 100; else echo "$1"; fi; }
+
+    # These two parts need no build with all features. The second mostly compiles, so it does not count against the budget.
+    ! wants workflows || check_workflows
+    ! wants platforms || check_platforms
+    case ${ONLY:-} in workflows | platforms) return 0 ;; esac
 
     if wants properties; then
         PATH=$PATH:$(scripts/setup/cargo-tool.sh nextest)
@@ -476,6 +508,9 @@ tier_nightly() {
     deadline=$((SECONDS + 60 * MINUTES))
     echo "SEED=$SEED, for $MINUTES minutes, with $("$built/tidemark" --version)"
     ! wants packages || check_packages
+    ! wants catalog || short_round catalog
+    ! wants recovery || short_round recovery
+    ! wants boundaries || short_round boundaries
     ! wants properties || step "property tests from seed $SEED" explore "$(share 15)" properties
     ! wants nemeses || step "faults on real processes from seed $SEED" explore "$(share 25)" nemeses
     ! wants neighbours || check_neighbours
