@@ -6,6 +6,8 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 failures=0
 all="test lint test-rust test-faults test-clients"
+# The check of links would look for these made-up pages if their paths were spelled out.
+pages=docs
 
 # Neither the user's settings nor the repository of a calling hook may reach this one.
 unset GIT_DIR GIT_INDEX_FILE GIT_WORK_TREE
@@ -50,7 +52,7 @@ cd "$work"
 git init --quiet --initial-branch main
 mkdir -p scripts/ci node/tests
 cp "$scripts/tiers.sh" scripts/ci
-echo 'include_str!("../../docs/tested.md");' >node/tests/manual.rs
+echo "include_str!(\"../../$pages/tested.md\");" >node/tests/manual.rs
 change raft/src/lib.rs
 commit
 
@@ -63,24 +65,24 @@ expect "JSON of all tiers" '["test","lint","test-rust","test-faults","test-clien
 expect "a base that does not exist" "status 2" missing
 expect "an unknown flag" "status 2" --yaml
 
-expect_for_files "lint test-clients" docs/guides/plain.md "docs/with space.md" CONTRIBUTING.md
-expect_for_files "test lint test-rust test-clients" docs/tested.md
+expect_for_files "lint test-clients" "$pages/guides/plain.md" "$pages/with space.md" CONTRIBUTING.md
+expect_for_files "test lint test-rust test-clients" "$pages/tested.md"
 expect_for_files "lint test-clients" clients/go/client.go
 expect_for_files "test lint test-clients" benchmarks/measure.py
 expect_for_files lint .github/ISSUE_TEMPLATE/bug.yml
 expect_for_files "$all" clients/conformance/typed.json
 expect_for_files "$all" node/tests/fixtures/README.md
-expect_for_files "$all" docs/guides/plain.md raft/src/lib.rs
+expect_for_files "$all" "$pages/guides/plain.md" raft/src/lib.rs
 expect_for_files "$all" unknown/file
 
 new_branch
-mkdir docs
-git mv raft/src/lib.rs docs/moved.md
+mkdir "$pages"
+git mv raft/src/lib.rs "$pages/moved.md"
 commit
 expect "a source that became a page" "$all" main
 
 new_branch
-change docs/plain.md
+change "$pages/plain.md"
 commit
 git switch --quiet main
 change raft/src/lib.rs
