@@ -20,6 +20,7 @@
 #   image     buildah, which builds the image without a Docker engine
 #   packages  lintian, systemd-nspawn and pgrep, for the tests of the packages
 #   kubernetes  kubectl, which renders the manifests
+#   arm64     Debian's Rust, a C compiler for arm64 and qemu-user, for the check of that platform
 #   peers     etcd, and what the other stores and their clients need to be installed
 #
 # Each check looks for a package in the way that the build will use it. Tests set SYSTEM_ROOT, a prefix of the searched
@@ -125,6 +126,11 @@ if [ "${1:-base}" = packages ]; then
     command -v lintian >/dev/null || missing+=(lintian)
     command -v systemd-nspawn >/dev/null || missing+=(systemd-container)
     command -v pgrep >/dev/null || missing+=(procps)
+fi
+if [ "${1:-base}" = arm64 ]; then
+    [ "$(dpkg-query --show --showformat '${db:Status-Status}' rustc-web 2>/dev/null)" = installed ] || missing+=(rustc-web)
+    compiles aarch64-linux-gnu-gcc c stdio.h || missing+=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
+    command -v qemu-aarch64 >/dev/null || missing+=(qemu-user)
 fi
 if [ "${1:-base}" = kubernetes ]; then
     command -v kubectl >/dev/null || missing+=(kubernetes-client)

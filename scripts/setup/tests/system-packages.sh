@@ -76,6 +76,7 @@ expect "a compiler that cannot link" "$work/unlinked" "$work/both" base "gcc lib
 expect "disks for a user" "$work/user" "$work/bare" disks "fuse3"
 expect "disks for a user who can mount them" "$work/mounting" "$work/bare" disks ""
 expect "disks for root" "$work/root" "$work/bare" disks ""
+expect "nothing for arm64" "$work/all" "$work/bare" arm64 "rustc-web gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
 expect "no Java" "$work/all" "$work/bare" java "default-jdk-headless maven"
 expect "no network tools" "$work/all" "$work/bare" network "iproute2 iptables"
 expect "addresses need no firewall" "$work/all" "$work/bare" addresses "iproute2"
