@@ -7,7 +7,7 @@ use tidemark_client::{Client, v1};
 use tokio::time::Instant;
 
 use super::START_PATIENCE;
-use crate::{boundary::create_and_wait, exit::CliError};
+use crate::{boundary::create_and_wait, exit::CliError, index::lack_of_held_events};
 
 const INDEX: &str = "bench_by_account";
 const CREATED_AT_ONCE: usize = 32;
@@ -64,10 +64,9 @@ async fn create_index(client: &Client, boundary: &str, index: AccountIndex) -> R
         holds_events: index.holds_events,
         ..Default::default()
     };
-    let created = client.create_index(boundary, definition).await?;
-    let holds_events = created.definition.is_some_and(|definition| definition.holds_events);
-    if index.holds_events && !holds_events {
-        return Err(CliError::Usage("the node is too old for --hold-events"));
+    let created = client.create_index(boundary, definition.clone()).await?;
+    if let Some(lack) = lack_of_held_events(&definition, &created) {
+        return Err(CliError::CheckFailed("--hold-events had no effect").advise(lack));
     }
     let give_up = Instant::now() + START_PATIENCE;
     while client.get_index(boundary, INDEX).await?.state() != v1::IndexState::Ready {

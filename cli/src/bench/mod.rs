@@ -63,7 +63,7 @@ pub struct BenchArgs {
     /// With --work decide: the first read of a decision does not wait for a quorum.
     #[arg(long)]
     optimistic: bool,
-    /// The index on the account holds its events. Later runs on the same boundary need this flag too.
+    /// The index on the account holds its events. Later runs on the same boundary use the same index.
     #[arg(long)]
     hold_events: bool,
     /// Number of concurrent clients, each with one request in flight.

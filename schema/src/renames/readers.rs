@@ -217,9 +217,8 @@ impl Schemas {
                 let serves = |other: &IndexDefinition| {
                     let mut conditions =
                         other.condition.as_ref().map_or(&everything[..], |query| &query.criteria).iter();
-                    let holds_enough = other.holds_events || !index.holds_events;
                     other.fields.iter().map(|field| &field.key).eq(&keys)
-                        && holds_enough
+                        && other.holds_as_much_as(index)
                         && conditions.any(|needed| {
                             needed.tags.iter().all(|tag| spelt.tags.iter().any(|own| own.implies(tag)))
                         })

@@ -118,8 +118,12 @@ impl IndexDefinition {
             holds_events: false,
             ..definition.clone()
         };
-        let holds_enough = self.holds_events || !wanted.holds_events;
-        holds_enough && comparable(self) == comparable(wanted)
+        self.holds_as_much_as(wanted) && comparable(self) == comparable(wanted)
+    }
+
+    /// Whether this index holds its events if `wanted` does.
+    pub fn holds_as_much_as(&self, wanted: &Self) -> bool {
+        self.holds_events || !wanted.holds_events
     }
 
     /// The definition as it is stored.

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tidemark_storage::{BoundaryHash, EventId, Position, Read};
 use xxhash_rust::xxh64::xxh64;
 
-use super::{Latest, PreparedQuery, clock_ms, head};
+use super::{Latest, PreparedQuery, head};
 use crate::{
     boundary::Boundary,
     command::AppendRequest,
@@ -61,14 +61,15 @@ impl Default for RememberedReads {
 }
 
 impl RememberedReads {
-    /// Remembers that a search of the whole history in `source`, at that view's clock, has `found` this for `asked`. Its request
-    /// has looked at `keys` so far.
+    /// Remembers that a search of the whole history in `source` has `found` this for `asked`. `clock_ms` is the clock of
+    /// that view, and the request has looked at `keys` so far.
     pub fn remember(
         &self,
         source: &(impl Read + ?Sized),
         boundary: &Boundary,
         asked: &PreparedQuery,
         found: &Latest,
+        clock_ms: u64,
         keys: u64,
     ) -> Result<(), Fault> {
         let (latest, expires_at_ms) = match found {
@@ -89,7 +90,7 @@ impl RememberedReads {
             latest,
             expires_at_ms: expires_at_ms.filter(|_| !seeded!(ReadForgetsExpiry)),
             frontier: head(source, boundary)?,
-            clock_ms: clock_ms(source)?,
+            clock_ms,
         };
         *self.slot(boundary.hash(), query).lock() = Some(read);
         Ok(())

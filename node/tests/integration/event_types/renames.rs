@@ -1,5 +1,6 @@
 //! A name and its former names are one name.
 
+use tidemark_proto::v1;
 use tidemark_state_machine::command::FEATURE_LEVEL_RENAMES;
 
 use crate::support::{Cluster, shell::Shell, wait_until};
@@ -21,6 +22,24 @@ fn deadline(order: &str) -> String {
         r#"echo '{{"event_type": "Overdue", "data": {{"ref": "{order}"}}, "delay_ms": 3600000, "fire_if": ["none: @type=Paid and ref={order}"]}}' |
             tidemark append b"#
     )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_counterpart_of_an_index_that_holds_its_events_holds_them_too() {
+    let (cluster, shell) = (Cluster::start(1, |_| {}).await, Shell::new());
+    let line = |line: &str| format!("export TIDEMARK_URL={}; {line}", cluster.address(0));
+    let holding = "tidemark index create b by_ref --field ref --hold-events";
+    // This one serves the new name, but would look up each event.
+    let ordinary = "tidemark index create b by_order --field order";
+    shell.ok(&line(&format!("{BEFORE}; {holding}; {ordinary}"))).await;
+    shell.prints(&line(&format!("{RENAME} --yes")), "gets the index by_ref_renamed_").await;
+
+    let request = v1::ListIndexesRequest { boundary: "b".to_owned(), ..Default::default() };
+    let indexes = cluster.client(0).await.list_indexes(request).await.unwrap();
+    let mut definitions = indexes.into_iter().filter_map(|index| index.definition);
+    let counterpart = definitions.find(|index| index.name.starts_with("by_ref_renamed_")).unwrap();
+    assert_eq!(counterpart.fields[0].json_key, "order");
+    assert!(counterpart.holds_events);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

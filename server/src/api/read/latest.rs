@@ -146,7 +146,7 @@ impl Search {
         for (index, asked) in self.asked.iter().enumerate() {
             let found = read::latest_match(snapshot, boundary, asked, Position::NONE, clock_ms, budget)?;
             if let Some(remembered) = &self.remembered {
-                remembered.remember(snapshot, boundary, asked, &found, budget.keys())?;
+                remembered.remember(snapshot, boundary, asked, &found, clock_ms, budget.keys())?;
             }
             let event = match found {
                 Latest::Found(event) => {

@@ -34,7 +34,7 @@ fn remember(remembered: &RememberedReads, state: &dyn Snapshot, asked: &Prepared
     let clock_ms = read::clock_ms(state).expect("readable");
     let found = read::latest_match(state, &boundary, asked, Position::NONE, clock_ms, &mut Unlimited)
         .expect("readable");
-    remembered.remember(state, &boundary, asked, &found, 1).expect("readable");
+    remembered.remember(state, &boundary, asked, &found, clock_ms, 1).expect("readable");
 }
 
 proptest! {
