@@ -98,6 +98,8 @@ pub(super) struct DeliveryTracker {
     consumers: BTreeMap<ConsumerId, BTreeSet<Position>>,
     /// Consumers that have lost their streams, and may still be working.
     absent: BTreeSet<ConsumerId>,
+    /// The events that have timed out at each consumer since it last spoke. Any of their handlers may have hung it.
+    unanswered: BTreeMap<ConsumerId, BTreeSet<Position>>,
     lines: BTreeMap<Key, KeyQueue>,
     skipped: Skipped,
     /// Events that may expire, unless they are busy.
@@ -131,6 +133,7 @@ impl DeliveryTracker {
             held: BTreeSet::new(),
             consumers: BTreeMap::new(),
             absent: BTreeSet::new(),
+            unanswered: BTreeMap::new(),
             lines: BTreeMap::new(),
             skipped: Skipped::default(),
             checks: BTreeSet::new(),
@@ -296,9 +299,11 @@ impl DeliveryTracker {
     pub(super) fn deliver(&mut self, position: Position, consumer: ConsumerId, now_ms: u64) -> u32 {
         assert!(self.can_deliver(position), "an event is with one consumer at a time");
         let until_ms = now_ms.saturating_add(self.definition.ack_timeout_ms);
-        let had_company = self.add_company(consumer);
+        let had_company = self.add_company(consumer) || self.may_hang_on_another(consumer, position);
         let state = State::Held { by: consumer, until_ms };
-        self.change(position, |open| *open = Open { state, had_company, is_extended: false, ..*open });
+        self.change(position, |open| {
+            *open = Open { state, had_company, is_extended: false, is_carried_over: false, ..*open }
+        });
         self.open[&position].attempts + 1
     }
 

@@ -317,6 +317,7 @@ impl Dispatcher {
                     consumer.credit = consumer.credit.saturating_add(more).min(CREDIT_MAX);
                     consumer.conduct = Conduct::Answers;
                 }
+                self.tracker.forget_unanswered(id);
             }
             Message::Settle(id, claims) => {
                 self.heard(id, &claims.said);
@@ -341,6 +342,7 @@ impl Dispatcher {
     }
 
     fn heard(&mut self, id: ConsumerId, said: &ConsumerVerdict) {
+        self.tracker.forget_unanswered(id);
         let Some(consumer) = self.consumers.get_mut(&id) else { return };
         consumer.active_until_ms = self.clock.now_ms() + self.group.definition.ack_timeout_ms;
         if matches!(said, ConsumerVerdict::Release) {

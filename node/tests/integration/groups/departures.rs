@@ -109,6 +109,80 @@ async fn only_the_event_that_crashes_its_consumer_is_parked() {
     }
 }
 
+/// The worker's return cleared all events of suspicion, so they came together again, and none was ever handled or parked.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_event_that_breaks_each_stream_of_its_worker_comes_alone_in_the_end() {
+    let give_back = v1::Nack { keeps_attempt: true, delay_ms: Some(0), ..Default::default() };
+    let unordered = v1::GroupDefinition { ack_timeout_ms: HOUR_MS, ..billing() };
+    for definition in [unordered, by_customer(HOUR_MS)] {
+        let (_cluster, client, mut groups) = one_node().await;
+        create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ..definition }).await;
+        save(&client, 0..2).await;
+        // Twice, both events are on a stream that breaks.
+        for _ in 0..2 {
+            let mut stream = worker(&mut groups, 2).await;
+            let mut arrived = 0;
+            while arrived < 2 {
+                let delivery = soon(&mut stream).await;
+                if delivery.is_carried_over {
+                    stream
+                        .settle(&[delivery], settle_request::Verdict::Nack(give_back.clone()))
+                        .await
+                        .unwrap();
+                } else {
+                    arrived += 1;
+                }
+            }
+            drop(stream);
+            until_consumers(&groups, 0).await;
+        }
+
+        let mut stream = worker(&mut groups, 2).await;
+        let mut handled = 0;
+        while handled < 2 {
+            let delivery = soon(&mut stream).await;
+            if delivery.is_carried_over {
+                stream.settle(&[delivery], settle_request::Verdict::Nack(give_back.clone())).await.unwrap();
+                continue;
+            }
+            let consumers = billing_now(&groups).await.consumers;
+            assert_eq!(consumers[0].in_flight, 1, "it comes alone");
+            assert_eq!(stream.ack(&delivery).await, Ok(SettleResult::Done));
+            handled += 1;
+        }
+    }
+}
+
+/// The hung worker looked idle, so each event had its last attempt "alone" there, and was parked.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_that_hangs_on_one_of_several_events_gets_none_parked() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ack_timeout_ms: 1_000, ..billing() })
+        .await;
+    save(&client, 0..2).await;
+    let mut hung = Consumer::of_billing(&mut groups, 5).await;
+    for _ in 0..5 {
+        soon(&mut hung).await;
+    }
+    assert_eq!(billing_now(&groups).await.parked, 0);
+}
+
+/// The value timed out on the lost stream, and went to another worker while its handler ran.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopping_worker_keeps_its_value_if_only_it_has_noticed_the_end_of_its_stream() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, by_customer(3_000)).await;
+    save(&client, [0]).await;
+    let mut lost = worker(&mut groups, 1).await;
+    soon(&mut lost).await;
+    let nothing = [v1::Delivery::default()];
+    lost.settle(&nothing, settle_request::Verdict::Release(v1::Release {})).await.unwrap();
+
+    let mut next = worker(&mut groups, 0).await;
+    let returned = soon(&mut next).await;
+    assert_eq!((returned.is_carried_over, returned.attempt), (true, 1));
+}
+
 /// After another worker's crash, the whole group stood still for as long as one handler ran.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_handler_holds_up_neither_a_suspect_nor_later_events() {

@@ -17,7 +17,9 @@ impl DeliveryTracker {
         if ruling == Ruling::Done {
             self.change(position, |open| {
                 open.deferrals = open.deferrals.saturating_add(1);
-                open.is_suspect = false;
+                // It may be what breaks the stream each time, and would keep the events beside it from ever arriving.
+                open.is_suspect = open.is_carried_over && open.was_cut_off;
+                open.was_cut_off |= open.is_carried_over;
             });
         }
         ruling

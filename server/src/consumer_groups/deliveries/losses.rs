@@ -44,7 +44,12 @@ impl DeliveryTracker {
         self.change(position, |open| {
             open.is_suspect |= (is_excused || loss != Loss::Timeout) && !blames_all;
             match loss {
-                Loss::Crash(worker_id) => open.lost_by = worker_id,
+                Loss::Crash(worker_id) => {
+                    // The worker's return clears an excused event only once, or one that breaks each stream would never go alone.
+                    let stays_suspect = is_excused && open.was_cut_off;
+                    open.lost_by = worker_id.filter(|_| !stays_suspect);
+                    open.was_cut_off |= is_excused;
+                }
                 Loss::Timeout => open.missed_by = holder,
             }
             if is_excused {
@@ -54,7 +59,22 @@ impl DeliveryTracker {
                 open.state = State::Settling { by: NOBODY };
             }
         });
+        if let Some(holder) = holder.filter(|_| loss == Loss::Timeout && !blames_all) {
+            let unanswered = self.unanswered.entry(holder).or_default();
+            // Of two events, at least one is another for each event.
+            unanswered.extend((unanswered.len() < 2).then_some(position));
+        }
         (!is_excused).then_some(attempt)
+    }
+
+    /// Notes that `consumer` has spoken or has left, so none of its earlier events makes it hang.
+    pub(in crate::consumer_groups) fn forget_unanswered(&mut self, consumer: ConsumerId) {
+        self.unanswered.remove(&consumer);
+    }
+
+    /// Whether `consumer` has said nothing since an event other than the one at `position` timed out there.
+    pub(super) fn may_hang_on_another(&self, consumer: ConsumerId, position: Position) -> bool {
+        self.unanswered.get(&consumer).is_some_and(|events| events.iter().any(|other| *other != position))
     }
 
     /// A worker has come back, so the events that it had lost have not crashed it.
@@ -82,6 +102,7 @@ impl DeliveryTracker {
             self.change(position, |open| {
                 open.state = State::Held { by: to, until_ms };
                 open.had_company |= has_company;
+                open.is_carried_over = true;
                 passed.push((position, open.attempts + 1));
             });
         }

@@ -35,6 +35,10 @@ pub(super) struct Open {
     pub(super) had_company: bool,
     /// During its latest delivery, its consumer has asked for more time.
     pub(super) is_extended: bool,
+    /// Its latest delivery has outlasted its stream, and a later stream of the same worker holds it.
+    pub(super) is_carried_over: bool,
+    /// A broken stream has ended an earlier delivery of it, and no attempt was counted.
+    pub(super) was_cut_off: bool,
     /// It may have ended or hung a consumer, and is delivered alone until one gives a verdict on it.
     pub(super) is_suspect: bool,
     /// The worker whose stream had it when that ended.
@@ -54,6 +58,8 @@ impl Open {
             is_doubted: false,
             had_company: false,
             is_extended: false,
+            is_carried_over: false,
+            was_cut_off: false,
             is_suspect: false,
             lost_by: None,
         }

@@ -364,6 +364,8 @@ fn a_last_attempt_fails_only_if_the_event_was_alone() {
         assert_eq!(lose(&mut tracker), []);
         assert!(tracker.is_suspect(at(1)) && tracker.is_suspect(at(2)));
 
+        // The consumer has been replaced, or has recovered.
+        tracker.forget_unanswered(1);
         assert_eq!(tracker.deliver(at(2), 1, 0), 1);
         assert!(tracker.tries_suspect(1));
         assert_eq!(lose(&mut tracker), [(at(2), 1)]);

@@ -45,11 +45,11 @@ impl Dispatcher {
     pub(super) fn leave(&mut self, id: ConsumerId) {
         let was_leaving =
             self.consumers.remove(&id).is_some_and(|consumer| consumer.conduct == Conduct::Leaving);
+        self.tracker.forget_unanswered(id);
         let Some(origin) = self.origins.get_mut(&id) else { return };
         origin.was_leaving = was_leaving;
         let worker_id = origin.worker_id;
-        let is_successor = |other: &ConsumerId| *other > id && self.consumers.contains_key(other);
-        let successor = self.streams_of(worker_id).into_iter().rfind(is_successor);
+        let successor = self.successor_of(id);
 
         if self.order.is_some() && !seeded!(CutOffCountsAsLeft) {
             match successor {
@@ -66,6 +66,12 @@ impl Dispatcher {
             successor.and(worker_id).into_iter().for_each(|worker_id| self.tracker.acquit(worker_id));
         }
         self.origins.retain(|id, _| self.consumers.contains_key(id) || self.tracker.held_by(*id) > 0);
+    }
+
+    /// The newest open stream of the same worker, if that is younger than `id`.
+    fn successor_of(&self, id: ConsumerId) -> Option<ConsumerId> {
+        let is_successor = |other: &ConsumerId| *other > id && self.consumers.contains_key(other);
+        self.streams_of(self.origins.get(&id)?.worker_id).into_iter().rfind(is_successor)
     }
 
     /// The oldest first.
@@ -93,6 +99,14 @@ impl Dispatcher {
 
     /// Takes back what consumers have had for too long.
     pub(super) fn time_out(&mut self, now_ms: u64) {
+        // A stream that was leaving is kept beside its worker's next one. If its events time out, the worker has lost it unnoticed.
+        if self.order.is_some() {
+            for (_, holder) in self.tracker.overdue(now_ms) {
+                if let Some(successor) = self.successor_of(holder) {
+                    self.pass_on(holder, successor);
+                }
+            }
+        }
         for (position, holder) in self.tracker.overdue(now_ms) {
             if let Some(consumer) = self.consumers.get_mut(&holder) {
                 consumer.conduct = Conduct::Silent;
