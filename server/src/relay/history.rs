@@ -26,7 +26,7 @@ use super::{
 };
 
 /// Messages that are requested at once. Their payloads must fit into the 64 MiB that NATS buffers for a client.
-const PAGE: u64 = 16;
+pub(super) const PAGE: u64 = 16;
 
 /// What this cluster knows about a boundary.
 pub(super) struct History {

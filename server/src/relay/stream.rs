@@ -8,7 +8,7 @@ use async_nats::jetstream::{
     message::StreamMessage,
     stream::{Config, RetentionPolicy, StorageType, Stream},
 };
-use futures::{TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{counters::counters, read};
 use tidemark_storage::Position;
@@ -16,11 +16,12 @@ use tidemark_storage::Position;
 use super::{
     Stop,
     events::EventRelay,
-    history::{History, Overlap},
+    history::{History, Overlap, PAGE},
     message::{self, End},
     owner::Owner,
-    requests::{ASK_EVERY, FETCH_EVERY, persist},
+    requests::{ASK_EVERY, FETCH_EVERY, is_clustered, persist},
     resume::{Evidence, Removal, Resume, resume},
+    window::IN_FLIGHT,
 };
 use crate::{
     config::MissingStream,
@@ -66,8 +67,13 @@ impl EventRelay {
         let last = last.map(|last| last.sequence);
         // A message may have come between the two questions.
         let sequence = info.state.last_sequence.max(last.unwrap_or(0));
-        if let Some(known) = known {
-            self.check_messages(&stream, known, sequence, &history).await?;
+        let is_beyond_checkpoint = own_last.is_some_and(|last| last > checkpoint);
+        let checked_from = match known {
+            None if is_beyond_checkpoint => self.end_before_intruder(&stream, sequence, &history).await?,
+            known => known,
+        };
+        if let Some(from) = checked_from {
+            self.check_messages(&stream, from, sequence, &history).await?;
         }
         let Overlap { up_to, mut later } = match parted {
             Some(parted) if own_last.is_some() => {
@@ -202,6 +208,47 @@ impl EventRelay {
         message.map(Some).map_err(|error| self.failed("read the last message of", error))
     }
 
+    /// Looks among the last messages for one of another program, or for its deleted place, and returns the end before it. In a cluster
+    /// of NATS such a message can take the number of an event while the events behind it are stored. The holder that noticed this
+    /// may have been restarted since. It has stored at most one window of messages after the intruder, and no checkpoint.
+    async fn end_before_intruder(
+        &self,
+        stream: &Stream,
+        sequence: u64,
+        history: &History,
+    ) -> Result<Option<End>, Stop> {
+        let info = stream.cached_info();
+        let oldest = sequence.saturating_sub(2 * IN_FLIGHT as u64).max(info.state.first_sequence).max(1);
+        let mut messages = stream::iter((oldest..=sequence).rev())
+            .map(|number| self.message(stream, number))
+            .buffered(PAGE as usize);
+        // A single server lets nothing follow an intruder, so a hole there is a message that an operator has deleted.
+        let is_hole_suspect = is_clustered(info) && !leaves_holes(&info.config);
+        let mut has_intruder = false;
+        while let Some(message) = messages.try_next().await? {
+            if message.is_none() && !is_hole_suspect {
+                break;
+            }
+            let Some(message) = message.filter(|message| message.headers.get(message::POSITION).is_some())
+            else {
+                has_intruder = true;
+                continue;
+            };
+            let Some(position) = self.own_position(&message, history)? else { break };
+            if has_intruder {
+                // An event up to the checkpoint was stored, so it is no loss if its message was deleted.
+                return Ok(Some(End {
+                    sequence: message.sequence,
+                    position: position.max(history.checkpoint),
+                }));
+            }
+            if position <= history.checkpoint {
+                break;
+            }
+        }
+        Ok(None)
+    }
+
     /// Checks that the messages after `known` leave no event out and repeat none: other relays may have published them,
     /// but no other program.
     async fn check_messages(
@@ -229,7 +276,7 @@ impl EventRelay {
                 let expected = expected.map_or("nothing".to_owned(), |expected| expected.to_string());
                 return Err(Stop::Stuck(format!(
                     "message {number} of the stream {} is of the event at {found}, where {expected} should follow: \
-                     somebody else writes there; remove the stream and set nats.missing_stream = \"replay\"",
+                     somebody else writes there, or has deleted a new message; remove the stream and set nats.missing_stream = \"replay\"",
                     self.stream
                 )));
             }
