@@ -167,11 +167,18 @@ fn outcome(found: &GetScheduledOutcomeResponse, output: Output) -> Result<(), Cl
         Some(Outcome::Dropped(dropped)) => {
             let (index, actual) = (dropped.observation_index, observed_text(dropped.actual.as_ref()));
             let expected = observed_text(dropped.expected.as_ref());
-            let text = format!(
-                "it never happens: fire_if[{index}] expected {expected}, and the latest match was {actual}"
-            );
+            let text = if dropped.removed {
+                format!(
+                    "it never happens: an erasure or retention has removed what fire_if[{index}] depends on"
+                )
+            } else {
+                format!(
+                    "it never happens: fire_if[{index}] expected {expected}, and the latest match was {actual}"
+                )
+            };
             let json = json!({
                 "outcome": "dropped", "observation_index": index, "expected": expected, "actual": actual,
+                "removed": dropped.removed,
             });
             (json, text)
         }

@@ -1,7 +1,10 @@
 //! Erasures in words.
 
 use super::figures::counted;
-use crate::v1::{Erasure, ErasureReport, ErasureState};
+use crate::{
+    query_text::parse_field,
+    v1::{Erasure, ErasureReport, ErasureState},
+};
 
 /// How far it is.
 pub fn state(erasure: &Erasure) -> &'static str {
@@ -35,16 +38,11 @@ pub fn misses(fields: &[String], report: &ErasureReport) -> Vec<String> {
         return vec![format!("found nothing to remove in {events}{names}")];
     }
     let is_unseen = |field: &&String| {
-        let name = field.split_once("^=").map_or(field.as_str(), |(name, _)| name);
-        let is_plain = name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
+        let Some(name) = name_in(field) else { return false };
         let is_below = |inner: &str, outer: &str| {
             inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         };
-        is_plain
-            && !report
-                .removed
-                .iter()
-                .any(|removed| is_below(&removed.name, name) || is_below(name, &removed.name))
+        !report.removed.iter().any(|removed| is_below(&removed.name, &name) || is_below(&name, &removed.name))
     };
     let under = if report.other_names.is_empty() { "" } else { " under this name" };
     fields
@@ -52,4 +50,31 @@ pub fn misses(fields: &[String], report: &ErasureReport) -> Vec<String> {
         .filter(is_unseen)
         .map(|name| format!("no matching event has the field {name}{under}"))
         .collect()
+}
+
+/// The name in an entry of an erasure's fields, without its quotes and its `^=PREFIX`. Nothing for a part such as `@metadata`.
+fn name_in(field: &str) -> Option<String> {
+    let name = field.split_once("^=").map_or(field, |(name, _)| name).trim();
+    if name.starts_with(['"', '\'']) {
+        return parse_field(name).ok().map(|(name, _)| name);
+    }
+    let is_plain = name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
+    is_plain.then(|| name.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_finds_nothing_is_reported_with_or_without_quotes() {
+        let mut report =
+            ErasureReport { matches: 1, removed: vec![Default::default()], ..Default::default() };
+        report.removed[0].name = "e mail".to_owned();
+        let fields = [r#""e mail""#, r#""_mail"^=a"#, "phone", "@metadata"].map(str::to_owned);
+        assert_eq!(
+            misses(&fields, &report),
+            [r#"no matching event has the field "_mail"^=a"#, "no matching event has the field phone"]
+        );
+    }
 }

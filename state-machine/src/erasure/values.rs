@@ -6,7 +6,10 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use xxhash_rust::xxh64::xxh64;
 
 use super::report::shortened;
-use crate::query::{Decimal, Tag, Value};
+use crate::{
+    index::moment::milliseconds,
+    query::{Comparison, Decimal, Tag, Value},
+};
 
 /// Shorter values occur in other strings by chance, and longer ones are hardly copied whole.
 const SEARCHED_LENGTHS: std::ops::RangeInclusive<usize> = 4..=256;
@@ -25,6 +28,8 @@ pub(super) struct RemovedValues {
     hashes: BTreeSet<u64>,
     /// Of name and value, unless the value is a distinctive string.
     named: BTreeSet<u64>,
+    /// The values that are times, in milliseconds.
+    times: BTreeSet<i64>,
     searched: BTreeSet<String>,
     /// A value was not added to `searched`, because that was full.
     has_unsearched: bool,
@@ -36,6 +41,9 @@ impl RemovedValues {
         self.hashes.insert(hash);
         if !matches!(value, Value::Text(text) if is_distinctive(text)) {
             self.named.insert(with_name(name, hash));
+        }
+        if let Value::Text(text) = value {
+            self.times.extend(milliseconds(text));
         }
         if let Value::Text(text) | Value::Number(text) = value
             && SEARCHED_LENGTHS.contains(&text.len())
@@ -65,8 +73,17 @@ impl RemovedValues {
     /// Whether `tag` repeats one of them. Under another name, only a distinctive value counts.
     pub(super) fn is_repeated_by(&self, tag: &Tag) -> bool {
         is_distinctive(&tag.value) && self.has(&tag.value)
+            || self.is_bounded_by(tag)
             || !tag.value.is_empty()
                 && hashes_of(&tag.value).any(|hash| self.named.contains(&with_name(&tag.key, hash)))
+    }
+
+    /// Whether `tag` is a bound or a prefix that is at most a millisecond from one of them. Python and TypeScript compare a time in
+    /// that way (ADR 071), so their conditions give it away without repeating it.
+    fn is_bounded_by(&self, tag: &Tag) -> bool {
+        let is_exact = matches!(tag.operator.predicate().comparison, Comparison::Eq | Comparison::Ne);
+        let is_near = |time: i64| self.times.range(time - 1..=time + 1).next().is_some();
+        !is_exact && !self.times.is_empty() && milliseconds(&tag.value).is_some_and(is_near)
     }
 
     /// Finds them within other strings.

@@ -18,7 +18,7 @@ pub(super) fn is_one_moment(bounds: &[&Tag]) -> bool {
 }
 
 /// The time with which `text` begins, counted from some day long ago.
-fn milliseconds(text: &str) -> Option<i64> {
+pub(crate) fn milliseconds(text: &str) -> Option<i64> {
     let time = text.get(..MILLISECOND_LENGTH).filter(|time| time.as_bytes()[10] == b'T')?;
     let parts = time.split(['-', 'T', ':', '.']).map(|part| part.parse::<u16>().ok().map(i64::from));
     let [year, month, day, hour, minute, second, millisecond] = parts.collect::<Option<Vec<_>>>()?[..] else {

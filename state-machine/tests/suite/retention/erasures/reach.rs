@@ -91,6 +91,23 @@ fn a_context_of_somebody_else_keeps_a_number_that_is_removed_under_another_name(
 }
 
 #[test]
+fn a_context_loses_the_bounds_with_which_a_client_has_compared_a_removed_time() {
+    for (operator, operand, is_erased) in [
+        ("gte", "1984-03-06T23:59:59.999999500Z", true),
+        ("lte", "1984-03-07T00:00:00.000000499Z", true),
+        ("prefix", "1984-03-07T00:00:00.000", true),
+        ("gte", "1984-03-07T00:00:00.002000000Z", false),
+        ("eq", "1984-03-07T00:00:00.001000000Z", false),
+    ] {
+        let mut history = History::new(false);
+        history.save(r#"{"person":0,"born":"1984-03-07T00:00:00.000000000Z"}"#);
+        history.run.save(event("Asked"), history.observe(query(&[("born", operator, operand)]))).unwrap();
+        let counts = history.plan(&erasure(&history, "0", &["born"])).report.counts;
+        assert_eq!(counts.contexts, u64::from(is_erased), "{operator} {operand}");
+    }
+}
+
+#[test]
 fn each_place_that_keeps_a_removed_value_is_reported() {
     let mut history = History::new(false);
     let address = "ann@example.org";
