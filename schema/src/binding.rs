@@ -78,6 +78,9 @@ impl<'a> Reader<'a, '_> {
 
     fn value_of_one(&mut self, ids: &[Id], fitted_ids: &[Id], value: &'a Json<'a>) -> Outcome<'a> {
         let keywords = self.schema.describing(ids.iter().copied(), false, self.budget)?;
+        if let Some(keyword) = self.refusal_of_length(&keywords, value) {
+            return Ok(Some(violated(keyword)));
+        }
         let children: &mut dyn Iterator<Item = _> = match value {
             Json::Array(items) => {
                 &mut items.iter().enumerate().map(|(index, item)| (Step::Index(index), item))
@@ -166,6 +169,24 @@ impl<'a> Reader<'a, '_> {
             closest = Some(Misfit::closer(closest, misfit));
         }
         Ok(closest)
+    }
+
+    /// A `minItems` or `maxItems` that an array violates, as for a tuple of another length. In a union of several arrays, it is unknown
+    /// which one is meant.
+    fn refusal_of_length(&self, keywords: &[&'a Keyword], value: &Json<'_>) -> Option<&'a Keyword> {
+        let Json::Array(items) = value else { return None };
+        let is_array = |keyword: &Keyword| matches!(keyword, Keyword::Type(types) if types.has(Types::ARRAY));
+        let declared = keywords.iter().filter(|keyword| is_array(keyword)).count();
+        let forms = keywords.iter().filter(|keyword| matches!(keyword, Keyword::StoredAs(_)));
+        let stored = forms.filter(|form| self.with_stored_form(form).iter().any(is_array)).count();
+        if declared.max(stored) != 1 {
+            return None;
+        }
+        let is_violated = |keyword: &&Keyword| match keyword {
+            Keyword::Size(limit, size) => limit.of == Types::ARRAY && !(limit.allows)(items.len().cmp(size)),
+            _ => false,
+        };
+        keywords.iter().flat_map(|keyword| self.with_stored_form(keyword)).find(is_violated)
     }
 
     /// A `propertyNames`, if the key fits none. Clients derive one for the keys of a map, and for a decoder that refuses unknown fields.

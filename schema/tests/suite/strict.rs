@@ -124,6 +124,15 @@ fn a_binding_schema_refuses_what_its_readers_cannot_decode() {
         (text.clone(), json!({"anyOf": [speed, {"type": "null"}]}), json!("express"), ""),
         (json!({"type": ["array", "null"]}), list(&text), json!(null), "/f is not an array"),
         (list(&text), list(&speed), json!(["express", "x"]), "/f/1 is not a value of its enum"),
+        (
+            list(&text),
+            json!({"x-stored-as": {"type": "array", "minItems": 2}}),
+            json!(["a"]),
+            "/f violates minItems 2",
+        ),
+        (list(&text), json!({"type": "array", "minItems": 1}), json!([]), "/f violates minItems 1"),
+        (list(&text), json!({"type": "array", "maxItems": 1}), json!(["a", "b"]), "/f violates maxItems 1"),
+        (list(&text), json!({"type": "array", "minItems": 1, "maxItems": 1}), json!(["a"]), ""),
         (json!({"type": "number"}), json!({"type": "integer"}), json!(1.5), "/f is not an integer"),
         (
             json!({"type": "integer"}),
