@@ -53,6 +53,8 @@ pub(super) async fn run(connection: &Connection, args: SalvageArgs, output: Outp
     // An event that happens between the two searches is found by both.
     let mut scheduled = salvage.scheduled().await?;
     let mut fired = Vec::new();
+    // How many of the fired deadlines have lost events after them.
+    let mut overtaken = 0;
     let mut happened = 0;
     let mut expiring = 0;
     let mut pages = salvage.pages();
@@ -64,6 +66,7 @@ pub(super) async fn run(connection: &Connection, args: SalvageArgs, output: Outp
                     scheduled.remove(&id_of(&event));
                     output.record(ndjson(&event))?;
                     happened += 1;
+                    overtaken = fired.len();
                     expiring += u64::from(event.expires_at.is_some());
                 }
                 None => {}
@@ -74,6 +77,7 @@ pub(super) async fn run(connection: &Connection, args: SalvageArgs, output: Outp
     for event in fired.iter().chain(scheduled.values()) {
         output.record(salvage.scheduled_line(event))?;
     }
+    warnings::of_overtaken(&fired[..overtaken]);
     if expiring > 0 {
         warn(format!("`append` begins the lifetime of {} again", counted(expiring, "expiring event")));
     }

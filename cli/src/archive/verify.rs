@@ -74,6 +74,10 @@ fn print_costs(costs: &Costs, output: Output) -> Result<(), CliError> {
     } else {
         output.line_in(
             Tone::Bad,
+            "a point that is not listed as restorable is lost, unless the objects are put back",
+        )?;
+        output.line_in(
+            Tone::Bad,
             "the latest state needs a damaged object: if the cluster runs, run `tidemark archive repair` now",
         )
     }

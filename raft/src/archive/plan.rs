@@ -209,11 +209,19 @@ impl Tip {
 
     /// An error that goes on to say what can be restored.
     pub fn unrestorable(&self, what: impl Display) -> Error {
-        let windows = Vec::from_iter(self.windows().into_iter().map(|window| text::window(&window.into())));
-        Error::Refused(if windows.is_empty() {
-            format!("{what}: the archive has no complete base")
+        let trusted = self.trusted_windows();
+        let doubted = if trusted == self.windows() {
+            ""
         } else {
-            format!("{what}; restorable with --until and --timeline: {}", windows.join(", "))
+            "; damage may have cost other points, and `tidemark archive verify` lists those that remain"
+        };
+        let windows = Vec::from_iter(trusted.into_iter().map(|window| text::window(&window.into())));
+        Error::Refused(match (windows.is_empty(), doubted.is_empty()) {
+            (true, true) => format!("{what}: the archive has no complete base"),
+            (true, false) => format!("{what}{doubted}"),
+            (false, _) => {
+                format!("{what}; restorable with --until and --timeline: {}{doubted}", windows.join(", "))
+            }
         })
     }
 }

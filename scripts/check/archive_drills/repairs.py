@@ -141,6 +141,7 @@ def repair_part(primary: Site, standby: Site, part: str) -> None:
     assert find_damage(primary, [part])["latest_is_restorable"]
     for status in (primary.ask("archive", "status"), primary.stored_status()):
         assert [window["from"] for window in status["windows"]] == [repaired["restorable_from"]], status
+    primary.drill.site("early").restore_fails("--until=2020-01-01T00:00:00Z", saying="damage may have cost")
     check_protected(primary, standby, "flipped")
 
 

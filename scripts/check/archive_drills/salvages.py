@@ -38,7 +38,11 @@ def append_unarchived(old: Site) -> None:
     old.put("name=plain")
     old.put("name=scheduled", "--in=30d")
     old.append("payments", deadline("fired", 0.1), deadline("moot", 0.1, "none: @type=Paid and settles=dropped"))
+    old.append("fees", deadline("late", 0.1))
+    until("the deadline has fired", lambda: "late" in happened(old, "fees"))
+    old.run("put", "fees", "Paid", "name=paid", "settles=late")
     old.run("put", "people", "Moved", "name=moved", "customer=c-7", "town=Ulm", "--ttl=30d")
+    old.run("erase", "members", "customer=c-8", "--fields=town", "--yes")
     old.run("boundary", "delete", "carts", "--confirm=carts")
     until("the name is free", lambda: old.attempt("boundary", "create", "carts").returncode == 0)
     old.run("boundary", "create", "refunds")
@@ -55,9 +59,10 @@ def diverge(drill: Drill, seconds: int) -> tuple[Site, Site, float] | None:
     old = drill.site(f"old{seconds}", 1, {"archive.url": mount}).start()
     old.run("boundary", "create", "payments")
     old.run("boundary", "create", "clicks", f"--keep={seconds // 2}s")
-    for boundary in ("sessions", "people", "carts"):
+    for boundary in ("sessions", "people", "members", "carts", "fees"):
         old.run("boundary", "create", boundary)
     old.run("put", "people", "Registered", "customer=c-7", "town=Kiel")
+    old.run("put", "members", "Joined", "customer=c-8", "town=Jena")
     old.put("name=archived")
     old.start_archive()
     new = drill.standby(f"new{seconds}", 1, {"archive.url": bucket})
@@ -97,6 +102,8 @@ def check_warnings(new: Site, source: list[str]) -> None:
 
     assert "warning" not in warnings("payments")
     assert "deleted carts and created it again" in warnings("carts")
+    assert "only the replaced cluster has erased values in members" in warnings("members")
+    assert "1 conditional event had fired before other lost events" in warnings("fees")
     before = warnings("people")
     assert "begins the lifetime of 1 expiring event again" in before and "erasure" not in before, before
     erasure = new.ask("erase", "people", "customer=c-7", "--fields=town", "--yes")

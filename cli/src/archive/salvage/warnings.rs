@@ -4,11 +4,14 @@ use itertools::Itertools;
 use tidemark_client::{ApiError, Client, Error};
 use tidemark_proto::{
     text::event_lines::milliseconds,
-    v1::{ArchiveState, Erasure},
+    v1::{ArchiveState, Erasure, Event},
 };
 
 use super::Salvage;
-use crate::{exit::CliError, output::warn};
+use crate::{
+    exit::CliError,
+    output::{counted, warn},
+};
 
 pub(super) async fn print(successor: &Client, salvage: &Salvage<'_>) -> Result<(), CliError> {
     let archive = salvage.replaced.cluster_info().await.map(|cluster| cluster.archive.unwrap_or_default());
@@ -18,7 +21,21 @@ pub(super) async fn print(successor: &Client, salvage: &Salvage<'_>) -> Result<(
         );
     }
     of_boundary(successor, salvage).await?;
-    of_erasures(successor, salvage).await
+    let successors = of_erasures(successor, salvage).await?;
+    of_undone_erasures(&successors, salvage).await
+}
+
+/// Names the deadlines that had fired before other lost events. The successor decides them again, and then sees those events too.
+pub(super) fn of_overtaken(deadlines: &[Event]) {
+    const NAMED_MAX: usize = 20;
+    if deadlines.is_empty() {
+        return;
+    }
+    let ids = deadlines.iter().take(NAMED_MAX).map(|event| format!("{:?}", event.event_id)).join(", ");
+    warn(format!(
+        "{} had fired before other lost events, which may now prevent that (event_id {ids}): to keep one, remove the fire_if of its line",
+        counted(deadlines.len() as u64, "conditional event")
+    ));
 }
 
 /// A boundary that either cluster has created again is another one, whatever its name.
@@ -45,13 +62,14 @@ async fn of_boundary(successor: &Client, salvage: &Salvage<'_>) -> Result<(), Cl
 }
 
 /// The replaced cluster knows nothing of the successor's erasures, and a replay of them spares whatever is appended now.
-async fn of_erasures(successor: &Client, salvage: &Salvage<'_>) -> Result<(), CliError> {
+/// Returns the successor's erasures, as far as they can be listed.
+async fn of_erasures(successor: &Client, salvage: &Salvage<'_>) -> Result<Vec<Erasure>, CliError> {
     let advice = "so these lines may have erased values. Remove them, or begin a new erasure after the append, because a replay spares them";
     let erasures = match successor.list_erasures(&salvage.boundary).await {
         Ok(erasures) => erasures,
         Err(Error::Api(ApiError::PermissionDenied { .. })) => {
             warn(format!("you may not list the erasures of the new cluster, {advice}"));
-            return Ok(());
+            return Ok(Vec::new());
         }
         Err(error) => return Err(error.into()),
     };
@@ -62,6 +80,28 @@ async fn of_erasures(successor: &Client, salvage: &Salvage<'_>) -> Result<(), Cl
     if !later.is_empty() {
         warn(format!(
             "the new cluster has erasures in {} since the point ({later}), {advice}",
+            salvage.boundary
+        ));
+    }
+    Ok(erasures)
+}
+
+/// Names the erasures that only the replaced cluster has. The recovery has undone them, and no salvaged line repeats them.
+async fn of_undone_erasures(successors: &[Erasure], salvage: &Salvage<'_>) -> Result<(), CliError> {
+    let advice = "so the new cluster may still have the values: run `tidemark erase --replay FILE --yes` there, with the record of the erasures";
+    let erasures = match salvage.replaced.list_erasures(&salvage.boundary).await {
+        Ok(erasures) => erasures,
+        Err(Error::Api(ApiError::PermissionDenied { .. })) => {
+            warn(format!("you may not list the erasures of the replaced cluster, {advice}"));
+            return Ok(());
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let is_undone = |erasure: &&Erasure| successors.iter().all(|known| known.id != erasure.id);
+    let undone = erasures.iter().filter(is_undone).map(|erasure| &erasure.id).join(", ");
+    if !undone.is_empty() {
+        warn(format!(
+            "only the replaced cluster has erased values in {} ({undone}), {advice}",
             salvage.boundary
         ));
     }
