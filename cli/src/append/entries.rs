@@ -153,7 +153,7 @@ impl<'a> Reader<'a> {
         Record { line, event, prefix, cells, doubt }: Record<'_>,
         chunk: &mut Chunk,
     ) -> Result<(), CliError> {
-        cells.iter().for_each(|cell| self.conversions.readings.note(*cell));
+        cells.iter().for_each(|cell| self.conversions.note_cell(*cell));
         let entry = event.and_then(|event| self.entry(event, line, prefix));
         for doubt in doubt.into_iter().chain(self.conversions.readings.end_row(line, entry.is_ok())) {
             if line > self.input.imported_lines {

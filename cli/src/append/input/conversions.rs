@@ -12,9 +12,10 @@ use super::{
     Input, LineError,
     amount::{Amount, Percent},
     cell::{self, Ambiguity, DateOrder, DecimalMark},
-    doubts::{Cell, Readings},
+    doubts::{Cell, Reading, Readings},
     line::{self, string},
     members::{MEMBERS_MAX, Members, below, unquoted},
+    spellings::Spellings,
     times::{self, Epoch, Zone},
 };
 use crate::output::event_lines::is_json;
@@ -129,6 +130,7 @@ pub struct Conversions<'a> {
     fields: BTreeMap<&'a str, Field>,
     /// Has been shown the values that were converted.
     pub readings: Readings<'a>,
+    spellings: Spellings,
 }
 
 struct Field {
@@ -152,7 +154,18 @@ impl<'a> Conversions<'a> {
             has_warned: false,
         };
         let fields = args.targets().map(|(name, target)| (name, field(target))).collect();
-        Self { input, fields, readings: Readings::new(args) }
+        Self { input, fields, readings: Readings::new(args), spellings: Spellings::default() }
+    }
+
+    /// Notes how a cell of CSV was read, before its event is converted.
+    pub fn note_cell(&mut self, cell: Cell<'_>) {
+        self.readings.note(cell);
+        if cell.reading == Reading::Date
+            && self.spellings.is_untold(cell.column)
+            && let Ok(Some(stored)) = cell::date(cell.text, self.input.values.dates)
+        {
+            self.spellings.note(self.input, cell.column, cell.text, &stored);
+        }
     }
 
     pub fn convert(&mut self, event: EventToSave) -> Result<EventToSave, LineError> {
@@ -196,7 +209,9 @@ impl<'a> Conversions<'a> {
     fn value(&mut self, path: &str, json: &str) -> Result<String, LineError> {
         let wrong = |why| LineError::Value { field: path.to_owned(), value: format!("{json:.60}"), why };
         match self.fields.get_mut(path).filter(|_| json != "null") {
-            Some(field) => field.convert(path, json, self.input, &mut self.readings).map_err(wrong),
+            Some(field) => {
+                field.convert(path, json, self.input, &mut self.readings, &mut self.spellings).map_err(wrong)
+            }
             None if json.starts_with('{') => {
                 let members = line::deserialize(json.as_bytes()).map_err(LineError::without_column)?;
                 self.object(&format!("{path}."), members)
@@ -227,6 +242,7 @@ impl Field {
         json: &str,
         input: &Input,
         readings: &mut Readings<'_>,
+        spellings: &mut Spellings,
     ) -> Result<String, ValueError> {
         self.is_seen = true;
         let (args, unquoted) = (&input.values, unquoted(json));
@@ -256,6 +272,7 @@ impl Field {
         {
             input.warn(format!("{name}: {text:.60} becomes {time}: check --epoch"));
         }
+        spellings.note(input, name, text, &time);
         Ok(string(&time))
     }
 

@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use tidemark_proto::{is_json, v1::EventToSave};
 
 use super::{
-    BYTE_ORDER_MARK, Input, LineError, MAX_LINE_BYTES, Record, Take, Unreadable,
+    BYTE_ORDER_MARK, Input, LineError, MAX_LINE_BYTES, Record, Take, Unreadable, causes,
     cell::{self, Ambiguity, Conventions, is_digits},
     conversions::lists,
     counted::{Counted, Place},
@@ -179,6 +179,9 @@ pub(super) fn read(
             (quoted > 0).then(|| Doubt::QuotedRows(place.line()))
         };
         let Some(header) = &header else {
+            if matches!(cells[..], [only] if only.starts_with(causes::FENCE)) {
+                return Err(Unreadable { line, reason: LineError::Broken(causes::FENCED.to_owned()) });
+            }
             if let Some(doubt) = of_quotes.filter(|_| line > input.imported_lines) {
                 return Err(Unreadable { line, reason: Doubts(vec![(line, doubt)]).into() });
             }

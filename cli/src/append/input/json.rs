@@ -12,7 +12,7 @@ use serde::{
 use serde_json::value::RawValue;
 
 use super::{
-    BYTE_ORDER_MARK, Input, LineError, MAX_LINE_BYTES, Record, Take, Unreadable,
+    BYTE_ORDER_MARK, Input, LineError, MAX_LINE_BYTES, Record, Take, Unreadable, causes,
     counted::{Counted, Place},
     line,
     mapping::{Mapping, Objects},
@@ -49,6 +49,9 @@ pub(super) fn read(mut text: impl BufRead, input: &Input, take: Take<'_>) -> Res
         layout => {
             let head = head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&head);
             read_values(head.chain(text), layout, &mut objects, take)?;
+            if layout == Layout::Spread {
+                objects.warn_of_lone_envelope();
+            }
         }
     }
     objects.warn();
@@ -75,6 +78,7 @@ fn layout(text: &mut impl BufRead, head: &mut Vec<u8>, mapping: &Mapping) -> io:
 
 fn read_lines(mut text: impl BufRead, objects: &mut Objects<'_>, take: Take<'_>) -> Result<(), Unreadable> {
     let (mut hasher, mut line, mut number) = (blake3::Hasher::new(), Vec::new(), 0);
+    let mut is_first = true;
     while next_line(&mut text, &mut line, number + 1)? {
         number += 1;
         hasher.update(&line);
@@ -84,13 +88,11 @@ fn read_lines(mut text: impl BufRead, objects: &mut Objects<'_>, take: Take<'_>)
             continue;
         }
         let prefix = Some(Prefix { lines: number, digest: hasher.finalize() });
-        if !take(Record {
-            line: number,
-            event: objects.event(number, event),
-            prefix,
-            cells: &[],
-            doubt: None,
-        }) {
+        let mut parsed = objects.event(number, event);
+        if std::mem::take(&mut is_first) {
+            parsed = parsed.map_err(|error| causes::of_first_line(error, event));
+        }
+        if !take(Record { line: number, event: parsed, prefix, cells: &[], doubt: None }) {
             break;
         }
     }
@@ -129,7 +131,8 @@ fn read_values(
     take: Take<'_>,
 ) -> Result<(), Unreadable> {
     let place = Place::default();
-    let mut parser = serde_json::Deserializer::from_reader(BufReader::new(Counted::new(text, &place)));
+    let mut text = BufReader::new(Counted::new(text, &place));
+    let mut parser = serde_json::Deserializer::from_reader(&mut text);
     let mut values = Values { place: &place, objects, take, wants_more: true };
     while values.wants_more {
         let read = match parser.end() {
@@ -153,10 +156,9 @@ fn read_values(
         match read {
             Err(error) if error.is_io() => return Err(place.unreadable(error.into())),
             Err(error) if values.wants_more => {
-                return Err(Unreadable {
-                    line: place.line(),
-                    reason: LineError::Broken(line::reason(&error)),
-                });
+                let cause = if error.is_syntax() { causes::after_first_byte(&mut text) } else { None };
+                let reason = cause.map_or_else(|| line::reason(&error), str::to_owned);
+                return Err(Unreadable { line: place.line(), reason: LineError::Broken(reason) });
             }
             Ok(()) | Err(_) => {}
         }

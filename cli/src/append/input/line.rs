@@ -17,7 +17,7 @@ use serde_json::{error::Category, value::RawValue};
 use tidemark_proto::v1::{Attribute, EventToSave, attribute, event_to_save::Delivery};
 
 use super::{
-    CsvError, Doubts, MAX_LINE_BYTES,
+    CsvError, Doubts, MAX_LINE_BYTES, causes,
     conversions::ValueError,
     members::{MEMBERS_MAX, Members},
 };
@@ -243,6 +243,9 @@ pub(super) fn deserialize<'j, T: Deserialize<'j>>(line: &'j [u8]) -> Result<T, L
             "null is not an event: leave tombstones out with --skip-invalid".to_owned(),
         ));
     }
+    if let Some(cause) = causes::at(line.trim_ascii_start()) {
+        return Err(LineError::Broken(cause.to_owned()));
+    }
     // serde would also take the fields from a list.
     if !line.trim_ascii_start().starts_with(b"{") {
         return Err(LineError::NoObject(found_at(line.trim_ascii_start())));
@@ -327,6 +330,9 @@ fn explain(error: &serde_json::Error, line: &[u8]) -> LineError {
         Category::Data => LineError::Field { column, reason },
         Category::Syntax if line[..at].ends_with(b"}\r") => {
             LineError::Broken("lines end with CR alone: save the file with LF or CRLF".to_owned())
+        }
+        Category::Syntax if let Some(cause) = causes::at(&line[at..]) => {
+            LineError::Broken(format!("column {column}: {cause}"))
         }
         Category::Syntax | Category::Eof | Category::Io => {
             let expected = match reason.as_str() {

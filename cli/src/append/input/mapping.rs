@@ -87,13 +87,15 @@ pub struct Objects<'a> {
     /// The columns of `--copy` that no object has had.
     unseen: BTreeSet<&'a str>,
     first_reserved: Option<String>,
+    /// The advice for the first object, if it has a list of objects beside other fields.
+    first_list_advice: String,
 }
 
 impl<'a> Objects<'a> {
     pub fn new(input: &'a Input) -> Self {
         let (mapping, suspicions) = (&input.mapping, Suspicions::new(&input.values, input.purpose));
         let unseen = mapping.copy.iter().map(|(_, column)| column.as_str()).collect();
-        Self { input, suspicions, events: 0, unseen, first_reserved: None }
+        Self { input, suspicions, events: 0, unseen, first_reserved: None, first_list_advice: String::new() }
     }
 
     pub fn event(&mut self, line: u64, json: &[u8]) -> Result<EventToSave, LineError> {
@@ -152,6 +154,9 @@ impl<'a> Objects<'a> {
             None => {
                 if self.events == 0 {
                     warn_of_envelope(self.input, object);
+                    if object.0.len() > 1 {
+                        self.first_list_advice = list_advice(object);
+                    }
                 }
                 (object.clone(), Members::default())
             }
@@ -163,6 +168,13 @@ impl<'a> Objects<'a> {
         let metadata = if metadata.0.is_empty() { String::new() } else { metadata.to_string() };
         let (data, metadata) = (data.to_string().into(), metadata.into());
         Ok(EventToSave { event_id, event_type, data, metadata, ..Default::default() })
+    }
+
+    /// Advises `--list` at the end of an input whose only object has a list of objects. Among many objects, a list is ordinary data.
+    pub fn warn_of_lone_envelope(&self) {
+        if self.events == 1 && !self.first_list_advice.is_empty() {
+            self.input.warn(format!("the whole object becomes one event{}", self.first_list_advice));
+        }
     }
 
     /// At the end of the input.

@@ -1,6 +1,7 @@
 //! Reads events from lines of JSON, from JSON lists and from CSV, in order and with bounded memory.
 
 mod amount;
+mod causes;
 mod cell;
 mod conversions;
 #[cfg(test)]
@@ -16,6 +17,7 @@ mod mapping;
 mod members;
 mod row_bounds;
 mod source;
+mod spellings;
 mod suspicions;
 #[cfg(test)]
 mod tests;

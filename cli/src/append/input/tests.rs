@@ -42,7 +42,7 @@ fn flags(line: &str) -> impl FnOnce(&mut Input) {
 }
 
 /// The first event, or the first error.
-fn outcome(text: &str, line: &str) -> Result<EventToSave, String> {
+pub(super) fn outcome(text: &str, line: &str) -> Result<EventToSave, String> {
     let (found, stopped) = records(text.as_bytes(), flags(line));
     let mut events = found.into_iter().map(|(_, event)| event).collect::<Result<Vec<_>, _>>()?;
     if stopped.is_empty() { Ok(events.remove(0)) } else { Err(stopped) }

@@ -44,6 +44,13 @@ async fn likely_mistakes_get_a_warning_and_clean_tables_none() {
         ("--csv --type=A", "item,n\na,1\nb,2\nc,4\n,7\n", Some("line 5 looks like a totals row")),
         ("--csv --type=A", "n,item\n1,\"Sale\n2,disk 5\"\n", Some("line 2 begins one event")),
         ("--csv --type=A --quoting=double", "n,item\n1,\"Sale\n2,disk 5\"\n", None),
+        (
+            "--csv --type=A",
+            "at\n2026-03-01 09:30:00\n",
+            Some("at: 2026-03-01 09:30:00 is stored as 2026-03-01T09:30:00"),
+        ),
+        ("--csv --type=A", "at\n2026-03-01\n", None),
+        ("--type=A", "{\n\"count\": 1,\n\"items\": [{\"n\": 1}]\n}", Some("give --list \"items\"")),
         ("--csv --type=A", "n,data\n1,{}\n", Some("--data-column \"data\"")),
         ("--csv --type=A --utc=at", "n\n1\n", Some("--utc names \"at\"")),
         ("--csv --type=A", "n\n$1250.50\n$42.00\n", Some("--number \"n\"")),
@@ -54,7 +61,7 @@ async fn likely_mistakes_get_a_warning_and_clean_tables_none() {
         ("--csv --type=A", "n\n5 kg\n", Some("remove the unit")),
         ("--csv --type=A", "due\n15 Jan 2026\n", Some("--iso-date \"due\"")),
         ("--csv --type=A", "Due Date\n46037\n", Some("--epoch excel")),
-        ("--csv --type=A", "zip,phone,day,vat,sku\n01234,+4930123456,24.12.2026,46037,A-1\n", None),
+        ("--csv --type=A", "zip,phone,day,vat,sku\n01234,+4930123456,2026-12-24,46037,A-1\n", None),
         (
             "--type=A",
             r#"{"zip":"10115","Postal Code":"1234 AB","customer":"77","orderNo":"5","plz":"110 001"}"#,
