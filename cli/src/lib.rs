@@ -465,8 +465,18 @@ mod tests {
     }
 
     #[test]
+    fn the_help_of_a_server_leaves_out_settings_for_tuning_and_still_accepts_them() {
+        let help = parsed("server --help").unwrap_err();
+        for key in ["sequencer.flush_timeout_ms", "limits.queue_requests", "leases.renew_ms"] {
+            let flag = format!("--{}", key.replace(['.', '_'], "-"));
+            assert!(!help.contains(&flag), "{flag}");
+            assert!(parsed(&format!("server {flag} 5")).unwrap().contains(key));
+        }
+    }
+
+    #[test]
     fn the_help_for_an_outage_is_short_and_hidden_settings_are_accepted() {
-        let flag = "--sequencer-flush-timeout-ms";
+        let flag = "--leases-duration-ms";
         assert!(parsed("server --help").unwrap_err().contains(flag));
         for command in ["restore --archive", "archive promote", "archive verify", "archive status", "health"]
         {
@@ -475,7 +485,7 @@ mod tests {
                 let help = parsed(&format!("{command} {asked}")).unwrap_err();
                 assert!(help.contains(needed) && !help.contains(flag), "{help}");
             }
-            assert!(parsed(&format!("{command} {flag} 5")).unwrap().contains("sequencer.flush_timeout_ms"));
+            assert!(parsed(&format!("{command} {flag} 5")).unwrap().contains("leases.duration_ms"));
         }
     }
 

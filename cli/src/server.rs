@@ -128,6 +128,20 @@ pub fn hide_unused_settings(root: clap::Command) -> clap::Command {
     })
 }
 
+/// Whether only someone who tunes the node's internals would change a setting. The help leaves those to the reference.
+fn is_for_tuning(key: &Key) -> bool {
+    const KEYS: [&str; 7] = [
+        "archive.part_bytes",
+        "leases.renew_ms",
+        "limits.peer_append_bytes",
+        "limits.queue_bytes",
+        "limits.queue_requests",
+        "raft.log_cache_bytes",
+        "storage.table_file_bytes",
+    ];
+    key.section() == "sequencer" || KEYS.contains(&key.path)
+}
+
 fn flag(key: &'static Key) -> Arg {
     let defaults = Config::default();
     let default = match (key.default_words, (key.get)(&defaults)) {
@@ -139,7 +153,8 @@ fn flag(key: &'static Key) -> Arg {
         .value_name("VALUE")
         .help(format!("{} [default: {default}]", key.description()))
         .help_heading(KEYS_HEADING)
-        // `-h` shows what a first cluster needs, `--help` everything.
+        .hide(is_for_tuning(key))
+        // `-h` shows what a first cluster needs, and `--help` also the rest.
         .hide_short_help(!matches!(key.section(), "" | "cluster"));
     if matches!((key.get)(&defaults), Some(toml::Value::Boolean(_))) {
         arg.num_args(0..=1).require_equals(true).default_missing_value("true")

@@ -4,10 +4,7 @@ use std::{fmt, str::FromStr};
 
 use tonic::Code;
 
-use crate::ApiError;
-
-/// How the message of `OTHER_CLUSTER` begins. The identity follows.
-const OTHER_CLUSTER: &str = "the node belongs to another cluster, ";
+use crate::{ApiError, markers::OTHER_CLUSTER};
 
 /// A cluster id, and the cluster's nonce once it has one. It is written as 32 hexadecimal digits, then `-` and 16 more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -6,16 +6,16 @@
 use tonic::Code;
 
 pub use crate::v1::LeaderHint;
-use crate::v1::{Position, Reason};
+use crate::{
+    markers::{FOR_FIELD, UNFINISHED_INDEX},
+    v1::{Position, Reason},
+};
 
 /// The `limit` of [`ApiError::LimitExceeded`] when the disks are nearly full; `actual` is the free bytes.
 pub const MIN_FREE_BYTES_LIMIT: &str = "min_free_bytes";
 
 /// The `limit` when a node accepts no more connections.
 const CONNECTIONS_LIMIT: &str = "connections";
-
-/// Separates the name of a limit from the field that exceeds it.
-pub(crate) const FOR_FIELD: &str = " for ";
 
 /// An error of the public API.
 ///
@@ -176,7 +176,8 @@ pub enum ApiError {
     },
     /// The name is taken by a consumer group with another definition.
     #[error(
-        "consumer group {group:?} exists with another definition: choose another name, or delete it first"
+        "consumer group {group:?} exists with another definition: choose another name, or change it with \
+         `tidemark group change`, which keeps its progress"
     )]
     GroupExists {
         /// Name of the group.
@@ -465,8 +466,6 @@ fn conflict(expected: &Position, actual: &Position) -> String {
 fn code_unless_known(reason: Reason, code: Code) -> String {
     if reason == Reason::Unspecified { format!(" ({code:?})") } else { String::new() }
 }
-
-const UNFINISHED_INDEX: &str = " until the build of ";
 
 fn exceeded_scan(limit: &str, maximum: u64, fields: &[String]) -> String {
     match limit.split_once(UNFINISHED_INDEX) {

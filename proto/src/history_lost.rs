@@ -2,17 +2,14 @@
 
 use tonic::Code;
 
-use crate::{ApiError, query_text::parse_position, v1};
-
-/// How its message begins. The last position that has survived follows.
-const MARKER: &str = "the position belongs to a history that a restore has lost after ";
+use crate::{ApiError, markers::HISTORY_LOST, query_text::parse_position, v1};
 
 impl ApiError {
     /// The request names a position that a restore has lost. All up to `last_position` has survived. Nothing was written.
     pub fn history_lost(last_position: v1::Position) -> Self {
         let v1::Position { commit_position, prepare_position } = last_position;
         let message = format!(
-            "{MARKER}{commit_position}/{prepare_position}: discard what was derived from later events, and read again from there"
+            "{HISTORY_LOST}{commit_position}/{prepare_position}: discard what was derived from later events, and read again from there"
         );
         Self::Transport { code: Code::OutOfRange, message }
     }
@@ -20,7 +17,7 @@ impl ApiError {
     /// The detail with the last position that has survived, if this is [`history_lost`](Self::history_lost).
     pub fn as_history_lost(&self) -> Option<v1::HistoryLost> {
         let Self::Transport { code: Code::OutOfRange, message } = self else { return None };
-        let (last, _) = message.strip_prefix(MARKER)?.split_once(':')?;
+        let (last, _) = message.strip_prefix(HISTORY_LOST)?.split_once(':')?;
         Some(v1::HistoryLost { last_position: parse_position(last) })
     }
 }

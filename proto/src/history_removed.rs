@@ -2,29 +2,29 @@
 
 use tonic::Code;
 
-use crate::{ApiError, query_text::parse_position, v1};
-
-/// How its message begins.
-const MARKER: &str = "old events are removed";
-
-/// Between the marker and the cut.
-const UP_TO: &str = " up to ";
+use crate::{
+    ApiError,
+    markers::{HISTORY_REMOVED, REMOVED_UP_TO},
+    query_text::parse_position,
+    v1,
+};
 
 impl ApiError {
     /// The request needs events that retention has removed, up to `removed_to`, or may remove. Nothing was written.
     pub fn history_removed(removed_to: Option<v1::Position>, advice: &str) -> Self {
-        let cut = removed_to.map(|cut| format!("{UP_TO}{}/{}", cut.commit_position, cut.prepare_position));
+        let cut =
+            removed_to.map(|cut| format!("{REMOVED_UP_TO}{}/{}", cut.commit_position, cut.prepare_position));
         Self::Transport {
             code: Code::OutOfRange,
-            message: format!("{MARKER}{}: {advice}", cut.unwrap_or_default()),
+            message: format!("{HISTORY_REMOVED}{}: {advice}", cut.unwrap_or_default()),
         }
     }
 
     /// The detail with the cut, if this is [`history_removed`](Self::history_removed).
     pub fn as_history_removed(&self) -> Option<v1::HistoryRemoved> {
         let Self::Transport { code: Code::OutOfRange, message } = self else { return None };
-        let (cut, _) = message.strip_prefix(MARKER)?.split_once(':')?;
-        Some(v1::HistoryRemoved { removed_to: cut.strip_prefix(UP_TO).and_then(parse_position) })
+        let (cut, _) = message.strip_prefix(HISTORY_REMOVED)?.split_once(':')?;
+        Some(v1::HistoryRemoved { removed_to: cut.strip_prefix(REMOVED_UP_TO).and_then(parse_position) })
     }
 }
 

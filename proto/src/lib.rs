@@ -28,6 +28,8 @@ mod history_removed;
 pub mod idempotency;
 #[cfg(feature = "grpc")]
 mod in_process;
+#[cfg(feature = "grpc")]
+mod markers;
 #[doc(hidden)]
 pub mod names;
 #[cfg(feature = "outbound")]

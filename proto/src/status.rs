@@ -10,7 +10,8 @@ use tonic::{Code, Status};
 use tonic_types::pb;
 
 use crate::causes::with_causes;
-use crate::error::{ApiError, FOR_FIELD, LimitKind, UnknownCause};
+use crate::error::{ApiError, LimitKind, UnknownCause};
+use crate::markers::FOR_FIELD;
 use crate::query_text::QueryTextError;
 use crate::v1;
 use crate::v1::Reason;

@@ -95,7 +95,7 @@ fn list(tokens: &[Token], output: Output) -> Result<(), CliError> {
         note("no tokens: tidemark token create USER");
         return Ok(());
     }
-    let mut table = Table::new(["id", "kind", "issued", "expires", "rights", "description"]);
+    let mut table = Table::new(["id", "kind", "issued", "expires", "permissions", "description"]);
     for token in tokens {
         table.row([
             format!("{:x}", token.id),

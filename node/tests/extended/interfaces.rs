@@ -100,6 +100,25 @@ fn exit_codes(all: &mut Interfaces) {
 }
 
 #[test]
+fn the_table_of_errors_has_every_reason() {
+    let mut today = Interfaces::new();
+    rpcs(&mut today);
+    let values = today.iter().filter(|line| line.starts_with("value tidemark.v1.Reason "));
+    let reasons: Vec<&str> = values
+        .filter_map(|line| line.rsplit(' ').next())
+        .filter(|name| *name != "REASON_UNSPECIFIED")
+        .collect();
+    assert!(reasons.len() > 30, "{reasons:?}");
+
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/wire-protocol.md");
+    let page = fs::read_to_string(page).expect("readable");
+    let first_cells: String =
+        page.lines().filter_map(|row| row.strip_prefix("| ")?.split('|').next()).collect();
+    let missing: Vec<_> = reasons.iter().filter(|name| !first_cells.contains(&format!("`{name}`"))).collect();
+    assert!(missing.is_empty(), "docs/reference/wire-protocol.md does not list {missing:?}");
+}
+
+#[test]
 fn everything_that_an_earlier_build_had_is_there() {
     let mut today = Interfaces::new();
     for part in [rpcs, commands, keys, exit_codes] {

@@ -2,14 +2,13 @@
 
 use std::fmt;
 
-use crate::ApiError;
+use crate::{
+    ApiError,
+    markers::{QUERY_PLACE, QUERY_SUGGESTION},
+};
 
 /// Where people find the grammar.
 pub const GRAMMAR: &str = "docs/reference/queries.md has the grammar";
-
-/// In the error of a request, these stand before the place and before the suggestion.
-const PLACE: &str = " (character ";
-const WRITE: &str = "; write: ";
 
 /// The longest suggestion in the error of a request. Errors are cut on the wire, and a part of a query is another query.
 const SUGGESTION_BYTES_MAX: usize = 700;
@@ -101,22 +100,25 @@ impl QueryTextError {
     pub fn refusal(self, field: &str) -> ApiError {
         let Self { kind, at, why, instead } = self;
         let instead = instead.filter(|query| query.len() + why.len() <= SUGGESTION_BYTES_MAX);
-        let write = instead.map(|query| format!("{WRITE}{query}")).unwrap_or_default();
-        ApiError::invalid(field, format!("{why}{PLACE}{}, {}; {GRAMMAR}){write}", at + 1, kind.as_str()))
+        let write = instead.map(|query| format!("{QUERY_SUGGESTION}{query}")).unwrap_or_default();
+        ApiError::invalid(
+            field,
+            format!("{why}{QUERY_PLACE}{}, {}; {GRAMMAR}){write}", at + 1, kind.as_str()),
+        )
     }
 
     /// The mistake for which a node has refused a query text; nothing for any other error. It is read from the error's text,
     /// because a new variant of [`ApiError`] would break programs that match all of them.
     pub fn of_refusal(error: &ApiError) -> Option<Self> {
         let ApiError::InvalidRequest { field, why } = error else { return None };
-        let (why, rest) = why.split_once(PLACE).filter(|_| field.ends_with(".text"))?;
+        let (why, rest) = why.split_once(QUERY_PLACE).filter(|_| field.ends_with(".text"))?;
         let (character, rest) = rest.split_once(", ")?;
         let (kind, rest) = rest.split_once("; ")?;
         Some(Self {
             kind: QueryTextErrorKind::ALL.into_iter().find(|known| known.as_str() == kind)?,
             at: character.parse::<usize>().ok()?.checked_sub(1)?,
             why: why.to_owned(),
-            instead: rest.split_once(WRITE).map(|(_, query)| query.to_owned()),
+            instead: rest.split_once(QUERY_SUGGESTION).map(|(_, query)| query.to_owned()),
         })
     }
 

@@ -342,9 +342,9 @@ settings! {
         read_scan_keys: u64 as Count = 100_000;
         /// Time that one page of a read may take before it ends early.
         read_scan_ms: u64 as Millis = 250;
-        /// Keys that a consistency check may scan.
+        /// Keys that the check of an append's conditions may scan.
         check_scan_keys: u64 as Count = 4_000_000;
-        /// Time that a consistency check may take.
+        /// Time that the check of an append's conditions may take.
         check_scan_ms: u64 as Millis = 10_000;
         /// Space that the disk of the data directory keeps free. Appends are refused unless a majority of the voters has it; reading,
         /// settling and deleting go on. A node keeps at least 1.25 times `raft.segment_bytes`, which its log needs.
@@ -384,7 +384,7 @@ settings! {
 
     /// Leases: duties that one node has at a time.
     leases: LeasesConfig {
-        /// How long a lease runs from each renewal: a duty of a node that crashed is taken over after this.
+        /// How long a lease runs from each renewal. A duty of a node that crashed moves after this time at the latest, and usually much sooner.
         duration_ms: u64 as Millis = 15_000;
         /// How often a node renews its leases.
         renew_ms: u64 as Millis = 5_000;
