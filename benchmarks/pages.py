@@ -24,16 +24,38 @@ def showing(table: str) -> list[Path]:
 def write(table: str, text: str) -> None:
     for page in showing(table):
         page.write_text(place_of(table).sub(lambda _: f"\n{text}\n", page.read_text()))
-    if table == "peers":
-        write("headline", headline(text))
+    if table in ("peers", "large"):
+        write("headline", headline(written("peers"), written("large")))
 
 
-def headline(peers: str) -> str:
-    """The rows and columns of the table `peers` that the README shows."""
-    rows = [line.strip("| ").split(" | ") for line in peers.splitlines() if line.startswith("|") and "on SQLite" not in line]
-    columns = [at for at, title in enumerate(rows[0]) if at < 2 or title.startswith(("conditional appends", "default decisions"))]
-    table = "".join(f"| {' | '.join(row[at] for at in columns)} |\n" for row in rows)
-    return f"{table}\n{peers.splitlines()[-1]}\n"
+def written(table: str) -> str:
+    """Returns a table as the manual has it, with the lines below it."""
+    [text] = place_of(table).findall(showing(table)[0].read_text())
+    return str(text).strip()
+
+
+def rows_of(text: str) -> list[list[str]]:
+    """Returns the cells of the first table in `text`."""
+    first_table = text.split("\n\n")[0]
+    return [line.strip("| ").split(" | ") for line in first_table.splitlines()]
+
+
+def headline(peers: str, large: str) -> str:
+    """Returns the table of the README: some rows and columns of `peers`, and the decisions of `large`."""
+    titles, rule, *stores = (row for row in rows_of(peers) if "on SQLite" not in row[0])
+    shown = ("per second", "nodes", "conditional appends", "default decisions")
+    columns = [at for at, title in enumerate(titles) if title.startswith(shown)]
+
+    large_titles, _, *large_stores = rows_of(large)
+    decisions = {row[0]: row[large_titles.index("decisions")] for row in large_stores}
+    size = large_titles[0].removeprefix("per second ").removesuffix(" (ratio to Tidemark)")
+    added = [f"decisions {size}, 64 clients", "---"]
+    # The large store is measured on one node only.
+    added += [decisions.get(name, "–") if nodes == "1" else "–" for name, nodes, *_ in stores]
+
+    rows = [[*(row[at] for at in columns), cell] for row, cell in zip([titles, rule, *stores], added, strict=True)]
+    table = "".join(f"| {' | '.join(row)} |\n" for row in rows)
+    return f"{table}\n{peers.splitlines()[-1]}\n{large.splitlines()[-1]}\n"
 
 
 def release_build() -> str:
