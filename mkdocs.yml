@@ -60,6 +60,7 @@ nav:
       - guides/embedding.md
   - Operations:
       - operations/deployment.md
+      - operations/platforms.md
       - operations/kubernetes.md
       - operations/operations.md
       - operations/tracing.md

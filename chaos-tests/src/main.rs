@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 /// As in the `tidemark` program: the load that is measured comes from here.
+#[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 /// Many small objects live briefly on one thread and end on another, which glibc's allocator is slow at.
+#[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -21,6 +21,7 @@ use crate::{peer::Transport, vfs::Vfs};
 mod event_loop;
 mod executor;
 pub mod pace;
+pub(crate) mod platform;
 mod pool;
 mod supervisor;
 
@@ -190,7 +191,7 @@ impl Clock for SystemClock {
     }
 
     fn boot_time(&self) -> Duration {
-        let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+        let now = rustix::time::clock_gettime(platform::BOOT_CLOCK);
         // Neither part is negative for this clock.
         Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or(0))
     }

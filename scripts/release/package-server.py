@@ -111,7 +111,7 @@ def write_npm_package(binary: Binary, directory: Path) -> Path:
         **LICENCES,
         "bin/tidemark": binary.content,
     }
-    path = directory / f"tidemark-server-{VERSION}.tgz"
+    path = directory / f"tidemark-server-{VERSION}-linux-{binary.node_processor}.tgz"
     # Without times, the same binary always gives the same package.
     with gzip.GzipFile(path, "wb", 6, mtime=0) as packed, tarfile.open(fileobj=packed, mode="w") as archive:
         for name, content in files.items():

@@ -542,7 +542,7 @@ fn memory_dir(config: &Config) -> Result<Option<PathBuf>, StartError> {
     if config.engine != EngineName::Memory {
         return Ok(None);
     }
-    let path = PathBuf::from("/dev/shm").join(format!("tidemark-{}", uuid::Uuid::new_v4()));
+    let path = resources::platform::transient_files().join(format!("tidemark-{}", uuid::Uuid::new_v4()));
     tidemark_storage::create_private_directory(&path)
         .map(|()| Some(path.clone()))
         .map_err(|source| StartError::MemoryDirectory { path, source })

@@ -17,6 +17,7 @@ pub mod key;
 pub mod metadata;
 pub mod model;
 pub mod overlay;
+mod platform;
 mod private;
 pub mod tables;
 

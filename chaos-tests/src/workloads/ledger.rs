@@ -89,9 +89,6 @@ pub struct LedgerClient<N> {
     transfers: u64,
 }
 
-#[doc(hidden)]
-pub use LedgerClient as Teller;
-
 impl<N: Nodes> LedgerClient<N> {
     /// A client that records what it sees in `history`. Its id must be unique.
     pub fn new(id: u64, seed: u64, nodes: N, boundary: &str, history: Arc<Mutex<History>>) -> Self {

@@ -61,9 +61,6 @@ pub struct RegistrationClient<N> {
     claims: u64,
 }
 
-#[doc(hidden)]
-pub use RegistrationClient as Registrant;
-
 impl<N: Nodes> RegistrationClient<N> {
     /// A client that records what it sees in `history`. Its id must be unique.
     pub fn new(id: u64, seed: u64, nodes: N, boundary: &str, history: Arc<Mutex<History>>) -> Self {

@@ -83,6 +83,6 @@ pub(super) async fn run(args: PromoteArgs, output: Output) -> Result<(), CliErro
 /// As this machine says; no cluster is there to authenticate anybody.
 fn operator() -> String {
     let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(|name| std::env::var(name).ok());
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    format!("{:.64}@{:.255}", user.as_deref().unwrap_or("unknown"), host.trim())
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    format!("{:.64}@{:.255}", user.as_deref().unwrap_or("unknown"), host)
 }

@@ -304,7 +304,7 @@ async fn events_that_depend_on_facts_are_listed_moved_and_asked_for_by_their_han
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_changed_from_the_command_line() {
     let mut cluster = Cluster::start(1, |config| {
-        config.peer_listen = Some(Address::new(&config.listen.host, 7_501));
+        config.peer_listen = Some(Address::new(&config.listen.host, config.listen.port + 100));
     })
     .await;
     let shell = Shell::new(&cluster).await;
@@ -314,7 +314,8 @@ async fn members_are_changed_from_the_command_line() {
     assert!(shell.fails(&["cluster", "remove", "7"], "").await.1.contains("node 7 not found"));
 
     // An id that is kept is given to the node that comes with this address, and to no other one.
-    let address = format!("{}:7502", cluster.config(0).listen.host);
+    let listen = &cluster.config(0).listen;
+    let address = format!("{}:{}", listen.host, listen.port + 101);
     let kept = shell.ok(&["cluster", "add", &address, "--learner", "--json"], "").await;
     let kept: Value = serde_json::from_str(&kept).expect("it is JSON");
     assert_eq!(kept, json!({ "node_id": 2, "peer_address": address }));

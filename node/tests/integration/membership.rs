@@ -48,7 +48,7 @@ fn expected(count: usize) -> Vec<String> {
 /// One node that others can join.
 async fn one() -> Cluster {
     Cluster::start(1, |config| {
-        config.peer_listen = Some(Address::new(&config.listen.host, 7_501));
+        config.peer_listen = Some(Address::new(&config.listen.host, config.listen.port + 100));
     })
     .await
 }
@@ -77,7 +77,7 @@ async fn until_stores_are_known(client: &Client) {
 async fn a_new_learner_gets_the_old_log_at_the_rate_of_snapshots() {
     const BYTES: usize = 128 << 10;
     let mut cluster = Cluster::start(1, |config| {
-        config.peer_listen = Some(Address::new(&config.listen.host, 7_501));
+        config.peer_listen = Some(Address::new(&config.listen.host, config.listen.port + 100));
         config.raft.snapshot_bytes_per_second = BYTES as u64;
     })
     .await;
@@ -205,7 +205,7 @@ fn noise(number: u64) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_gets_a_snapshot_where_entries_of_the_log_are_small() {
     let mut cluster = Cluster::start(1, |config| {
-        config.peer_listen = Some(Address::new(&config.listen.host, 7_501));
+        config.peer_listen = Some(Address::new(&config.listen.host, config.listen.port + 100));
         support::keep_little_log(config);
     })
     .await;

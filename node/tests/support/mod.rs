@@ -7,7 +7,7 @@ pub mod tls_proxy;
 
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicU32, Ordering},
+    sync::atomic::{AtomicU16, AtomicU32, Ordering},
     time::Duration,
 };
 
@@ -37,6 +37,16 @@ pub fn own_host() -> String {
     format!("127.{}.{}.{}", 1 + (process >> 8) % 250, process % 256, 1 + cluster % 250)
 }
 
+/// A host and a port of this test alone. The next 249 ports are its own too. macOS has only one loopback address, so there each test
+/// gets other ports instead, below those of outgoing connections. `cargo test` runs one test program at a time.
+fn own_address() -> Address {
+    static CLUSTERS: AtomicU16 = AtomicU16::new(0);
+    if cfg!(all(target_os = "linux", not(feature = "portable"))) {
+        return Address::new(&own_host(), 7_400);
+    }
+    Address::new("127.0.0.1", 7_750 + 250 * (CLUSTERS.fetch_add(1, Ordering::Relaxed) % 100))
+}
+
 impl Cluster {
     /// Starts `size` nodes whose configuration `adjust` may change, and waits until all of them serve. Before that, local
     /// reads, health checks and the console answer at once from an empty state.
@@ -51,16 +61,17 @@ impl Cluster {
     /// As [`start`](Self::start), without waiting.
     pub async fn launch(size: u64, adjust: impl Fn(&mut Config)) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
-        let host = own_host();
+        let Address { host, port, .. } = own_address();
         let address = |base: u16, id: u64| Address::new(&host, base + u16::try_from(id).expect("few nodes"));
         let founders = if size == 1 { 0 } else { size };
-        let members: BTreeMap<u64, Address> = (1..=founders).map(|id| (id, address(7_500, id))).collect();
+        let members: BTreeMap<u64, Address> =
+            (1..=founders).map(|id| (id, address(port + 100, id))).collect();
         let mut configs = Vec::new();
         for id in 1..=size {
             let mut config = Config {
                 data_dir: dir.path().join(format!("node-{id}")),
                 engine: Engine::Sqlite,
-                listen: address(7_400, id),
+                listen: address(port, id),
                 ..Config::default()
             };
             // On a busy machine the time would end a search before the keys that a test counts on.
@@ -84,13 +95,13 @@ impl Cluster {
     /// elsewhere.
     pub async fn join(&mut self, member: Address, adjust: impl Fn(&mut Config)) -> usize {
         let index = self.configs.len();
-        let port = u16::try_from(index + 1).expect("few nodes");
+        let port = self.configs[0].listen.port + u16::try_from(index).expect("few nodes");
         let host = self.configs[0].listen.host.clone();
         let mut config = Config {
             data_dir: self._dir.path().join(format!("node-{}", index + 1)),
             engine: Engine::Sqlite,
-            listen: Address::new(&host, 7_400 + port),
-            peer_listen: Some(Address::new(&host, 7_500 + port)),
+            listen: Address::new(&host, port),
+            peer_listen: Some(Address::new(&host, port + 100)),
             ..Config::default()
         };
         config.cluster.join = Some(member);

@@ -5,24 +5,27 @@ use std::{path::Path, process::Stdio};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-use super::{own_host, wait_until};
+use super::{own_address, wait_until};
 
-/// Its commands find `tidemark`, which listens on and calls port 7400 of `$HOST`.
+/// Its commands find `tidemark`, which listens on and calls `$HOST:$PORT`. On Linux the port is 7400.
 pub struct Shell {
     pub dir: TempDir,
     pub host: String,
+    pub port: u16,
 }
 
 impl Shell {
     pub fn new() -> Self {
-        Self { dir: TempDir::new().expect("a directory"), host: own_host() }
+        let address = own_address();
+        Self { dir: TempDir::new().expect("a directory"), host: address.host, port: address.port }
     }
 
     pub fn command(&self, line: &str) -> Command {
         let programs = Path::new(env!("CARGO_BIN_EXE_tidemark")).with_file_name("");
         let mut command = Command::new("sh");
         command.args(["-ec", &format!("umask 022; PATH=$0:$PATH:/usr/sbin; {line}")]).arg(programs);
-        command.env("HOST", &self.host).env("TIDEMARK_URL", format!("{}:7400", self.host));
+        command.env("HOST", &self.host).env("PORT", self.port.to_string());
+        command.env("TIDEMARK_URL", format!("{}:{}", self.host, self.port));
         command.current_dir(&self.dir).stdin(Stdio::null()).kill_on_drop(true);
         command
     }
@@ -58,7 +61,7 @@ impl Shell {
 
     /// It logs to the file `log`, and is killed when the result is dropped.
     pub fn server(&self, flags: &str) -> Child {
-        self.command(&format!("exec tidemark server --listen $HOST:7400 {flags} >>log 2>&1"))
+        self.command(&format!("exec tidemark server --listen $HOST:$PORT {flags} >>log 2>&1"))
             .spawn()
             .expect("it starts")
     }

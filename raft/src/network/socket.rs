@@ -11,6 +11,7 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Uri;
 
 use super::traffic::STANDSTILL_MAX;
+use crate::environment::platform;
 
 /// A port that refuses connections does so within this time.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,11 +38,7 @@ pub(super) fn prepare(stream: &TcpStream) {
 fn set_options(stream: &TcpStream, unacknowledged_max: Duration) {
     // Small messages must not wait for the delayed acknowledgement of those before.
     let _ = stream.set_nodelay(true);
-    #[cfg(target_os = "linux")]
-    let _ = rustix::net::sockopt::set_tcp_user_timeout(
-        stream,
-        u32::try_from(unacknowledged_max.as_millis()).unwrap_or(0),
-    );
+    platform::limit_unacknowledged_time(stream, unacknowledged_max);
 }
 
 /// The host and port that `target` names.

@@ -8,13 +8,11 @@ use std::{
     sync::Arc,
 };
 
-use rustix::{
-    fs::{Advice, FallocateFlags, FlockOperation},
-    io::retry_on_intr,
-};
+use rustix::{fs::FlockOperation, io::retry_on_intr};
 use tidemark_storage::{create_private_directory, error::uninterrupted};
 
 use super::{Access, Vfs, VfsFile, VfsLock, parent_of};
+use crate::environment::platform;
 
 /// The file system of the machine.
 #[derive(Clone, Copy, Debug, Default)]
@@ -126,7 +124,7 @@ impl VfsFile for RealFile {
     }
 
     fn preallocate(&self, length: u64) -> io::Result<()> {
-        match retry_on_intr(|| rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, length)) {
+        match platform::reserve(&self.0, length) {
             // Not every file system can reserve space; writes then find out by themselves.
             Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => {
                 if self.0.metadata()?.len() < length {
@@ -151,8 +149,7 @@ impl VfsFile for RealFile {
     }
 
     fn release_memory(&self) {
-        // Where the file system does not take advice, everything is as it was.
-        let _ = rustix::fs::fadvise(&self.0, 0, None, Advice::DontNeed);
+        platform::release_cached_pages(&self.0);
     }
 
     fn sync_all(&self) -> io::Result<()> {

@@ -409,6 +409,7 @@ async fn a_thread_writes_a_real_directory() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
 async fn a_long_log_keeps_only_its_lock_and_its_last_segment_open() {
     let directory = tempfile::tempdir().unwrap();
     for written in [0..20, 20..21] {

@@ -88,7 +88,12 @@ impl Group {
     async fn start_with(on_thread_start: fn()) -> Self {
         // Addresses that no other test has, in this process or another one.
         let process = std::process::id();
-        let host = format!("127.{}.{}.251", 1 + (process >> 8) % 250, process % 256);
+        let host = if cfg!(all(target_os = "linux", not(feature = "portable"))) {
+            format!("127.{}.{}.251", 1 + (process >> 8) % 250, process % 256)
+        } else {
+            // macOS has no other loopback address.
+            "127.0.0.1".to_owned()
+        };
         let first_port = 7_600 + 10 * GROUPS.fetch_add(1, Ordering::Relaxed);
         let members: BTreeMap<u64, String> =
             (1..=3).map(|id| (id, format!("{host}:{}", first_port + id))).collect();

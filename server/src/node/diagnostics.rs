@@ -5,6 +5,7 @@ use std::{fs, path::Path, sync::Weak, time::Duration};
 use tidemark_proto::v1::GetDiagnosticsResponse;
 use tokio::time::timeout;
 
+use super::resources::platform;
 use crate::{
     api::Diagnostics,
     config::{Config, KEYS},
@@ -43,7 +44,8 @@ fn without_secrets(config: &Config) -> String {
 }
 
 fn threads() -> String {
-    fs::read_dir("/proc/self/task")
+    let Some(proc) = platform::proc() else { return String::new() };
+    fs::read_dir(proc.join("self/task"))
         .into_iter()
         .flatten()
         .flatten()

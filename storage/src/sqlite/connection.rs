@@ -139,6 +139,8 @@ fn open_as(name: impl AsRef<Path>, file: &Path, flags: OpenFlags, cache_bytes: u
     connection
         .set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)
         .map_err(|error| fault("configure", file, error))?;
+    // On macOS, a plain `fsync` leaves the data in the drive's cache. Other systems ignore this setting.
+    connection.pragma_update(None, "fullfsync", true).map_err(|error| fault("configure", file, error))?;
     connection.set_prepared_statement_cache_capacity(STATEMENTS_CACHED);
     // A negative size is in KiB.
     let cache_kib = i64::try_from(cache_bytes / 1024).unwrap_or(i64::MAX).max(64);

@@ -11,12 +11,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::{
-    fs::{FallocateFlags, fallocate},
-    io::{Errno, retry_on_intr},
-};
+use rustix::io::Errno;
 
-use crate::error::{Damage, Error, Result};
+use crate::{
+    error::{Damage, Error, Result},
+    platform::punch_hole,
+};
 
 /// Less free space than this stays in the file for SQLite to reuse.
 const WORTHWHILE_BYTES: u64 = 2 << 20;
@@ -106,10 +106,7 @@ impl FreePages {
     }
 
     fn punch(&self, run: &[u64]) -> rustix::io::Result<()> {
-        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        retry_on_intr(|| {
-            fallocate(&self.file, flags, self.offset(run[0]), run.len() as u64 * self.page_bytes)
-        })
+        punch_hole(&self.file, self.offset(run[0]), run.len() as u64 * self.page_bytes)
     }
 
     fn offset(&self, page: u64) -> u64 {

@@ -146,6 +146,7 @@ fn many_readers_take_turns_with_few_open_files() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs holes in files")]
 fn the_space_of_removed_rows_comes_back() {
     crate::removal::space_comes_back(&engine(Mode::Disk));
 }

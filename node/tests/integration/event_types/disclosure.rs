@@ -7,7 +7,7 @@ use crate::{http::Api, support::shell::Shell};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_quotes_an_event_reaches_only_readers_and_has_no_control_character() {
     let (shell, _server) = Shell::with_server().await;
-    let (http, secret) = (Api::at(&format!("{}:7400", shell.host)), "s3cret\x1b[31m\r");
+    let (http, secret) = (Api::at(&format!("{}:{}", shell.host, shell.port)), "s3cret\x1b[31m\r");
     shell.ok("tidemark boundary create b").await;
     let event = json!({"eventType": secret, "data": {}, "attributes": [{"key": "s3cret", "text": "a"}]});
     assert_eq!(

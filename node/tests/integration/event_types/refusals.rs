@@ -22,7 +22,8 @@ async fn a_refused_change_of_the_mode_does_not_go_back_to_a_mode_that_it_names()
             mode: Some(SchemaMode::Strict.into()),
             progress: Some(progress),
         };
-        let mut service = EventTypesClient::connect(format!("http://{}:7400", shell.host)).await.unwrap();
+        let mut service =
+            EventTypesClient::connect(format!("http://{}:{}", shell.host, shell.port)).await.unwrap();
         let changes = shell.ok("tidemark count tidemark_admin").await;
         assert!(service.set_schema_mode(request).await.unwrap_err().message().contains("ordr"));
         shell.prints("tidemark boundary show b", mode).await;

@@ -13,7 +13,7 @@ fn on(cluster: &Cluster, node: usize, line: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_mode_keeps_its_promise_and_no_value_reaches_a_log_a_metric_or_the_audit() {
     let shell = Shell::new();
-    let _server = shell.server("--engine sqlite --metrics-listen $HOST:7600");
+    let _server = shell.server("--engine sqlite --metrics-listen $HOST:$((PORT + 200))");
     shell.logs("serving clients").await;
     shell.ok(&format!("tidemark boundary create wallet; {DECLARE}")).await;
     let (misfit, undeclared) = ("tidemark put wallet Spent amount=s3cret", "tidemark put wallet Spend");
@@ -46,7 +46,9 @@ async fn each_mode_keeps_its_promise_and_no_value_reaches_a_log_a_metric_or_the_
     shell.ok("tidemark put wallet Spent amount:=2 --expect 'none: note=a'").await;
 
     let metrics =
-        crate::http::send("GET", &format!("http://{}:7600/metrics", shell.host), &[], "").await.text;
+        crate::http::send("GET", &format!("http://{}:{}/metrics", shell.host, shell.port + 200), &[], "")
+            .await
+            .text;
     assert!(metrics.contains("schema_misfits_total 1\n") && metrics.contains("schema_refusals_total 3\n"));
     let audit = shell.ok("tidemark audit").await;
     assert!(

@@ -3,6 +3,7 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tidemark_raft::network::listener::Bounds;
 
+use super::platform;
 use crate::config::Config;
 
 /// More than this is not shared out: the default of Linux for `fs.nr_open`.
@@ -10,8 +11,9 @@ const LIMIT_MAX: u64 = 1 << 20;
 
 /// Raises the soft limit of open files to the hard one. The soft limit is low only for programs that use `select`.
 pub fn raise_descriptor_limit() {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let wanted = Rlimit { current: platform::open_files_wanted(current, maximum), maximum };
+    if let Err(error) = setrlimit(Resource::Nofile, wanted) {
         tracing::warn!(%error, "cannot raise the limit of open files");
     }
 }

@@ -4,18 +4,21 @@ use std::{fs, path::Path};
 
 use rustix::process::{Resource, getrlimit};
 
+use super::platform;
+
 /// The least of the machine's memory, the limits of the process's control groups, and its resource limits.
 pub(in crate::node) fn usable_bytes() -> Option<u64> {
     let limits =
         [Resource::As, Resource::Data].into_iter().filter_map(|resource| getrlimit(resource).current);
-    limits.chain(system_limit(|path| fs::read_to_string(path).unwrap_or_default())).min()
+    let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
+    limits.chain(platform::proc().and_then(|proc| system_limit(proc, read))).min()
 }
 
-fn system_limit(read: impl Fn(&Path) -> String) -> Option<u64> {
-    let machine = read(Path::new("/proc/meminfo"));
+fn system_limit(proc: &Path, read: impl Fn(&Path) -> String) -> Option<u64> {
+    let machine = read(&proc.join("meminfo"));
     let kib = machine.lines().find_map(|line| line.strip_prefix("MemTotal:")?.strip_suffix("kB"))?;
     let mut least = kib.trim().parse::<u64>().ok()?.saturating_mul(1024);
-    for line in read(Path::new("/proc/self/cgroup")).lines() {
+    for line in read(&proc.join("self/cgroup")).lines() {
         let Some((controllers, group)) = line.split_once(':').and_then(|(_, rest)| rest.split_once(":/"))
         else {
             continue;
@@ -46,7 +49,7 @@ mod tests {
             ("/proc/self/cgroup", cgroup),
             (file, content),
         ];
-        system_limit(|path| {
+        system_limit(Path::new("/proc"), |path| {
             files.iter().find(|(name, _)| Path::new(name) == path).map_or("", |(_, text)| text).to_owned()
         })
     }

@@ -3,5 +3,6 @@
 pub(super) mod descriptors;
 pub(super) mod disk;
 pub(super) mod memory;
+pub(super) mod platform;
 pub(super) mod threads;
 pub(super) mod usage;

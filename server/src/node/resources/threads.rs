@@ -13,6 +13,7 @@ use futures::future::BoxFuture;
 use tidemark_raft::environment::{EventLoop, Supervisor, TokioExecutor};
 use tokio::runtime::{Builder, Handle, Runtime};
 
+use super::platform;
 use crate::{
     api::{Api, intake::Intake},
     config::Config,
@@ -121,13 +122,7 @@ impl ConsensusThreads {
         let (handle, consensus) = Consensus::start(threads).map_err(StartError::Threads)?;
         let background = Builder::new_current_thread()
             .thread_name("tidemark-copy")
-            .on_thread_start(|| {
-                // Elsewhere this would be the priority of the whole process.
-                if cfg!(target_os = "linux") {
-                    // The work is done also without it.
-                    let _ = rustix::process::nice(BACKGROUND_NICENESS);
-                }
-            })
+            .on_thread_start(|| platform::lower_thread_priority(BACKGROUND_NICENESS))
             .build()
             .map_err(StartError::Threads)?;
         Ok(Self { handle, runtimes: Some(Runtimes { consensus, background }) })

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use tidemark_proto::v1::MemberUsage;
 
+use super::platform;
 use crate::api::Usage;
 
 /// A shorter time would show noise, as when two pages ask right after each other.
@@ -47,7 +48,7 @@ pub(in crate::node) fn of_process() -> Usage {
 }
 
 fn resident_bytes() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let status = fs::read_to_string(platform::proc()?.join("self/status")).ok()?;
     let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"))?;
     kib.trim().parse::<u64>().ok()?.checked_mul(1024)
 }
