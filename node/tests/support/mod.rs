@@ -42,7 +42,7 @@ pub fn own_host() -> String {
 fn own_address() -> Address {
     static CLUSTERS: AtomicU16 = AtomicU16::new(0);
     if cfg!(all(target_os = "linux", not(feature = "portable"))) {
-        return Address::new(&own_host(), 7_400);
+        return Address::new(own_host(), 7_400);
     }
     Address::new("127.0.0.1", 7_750 + 250 * (CLUSTERS.fetch_add(1, Ordering::Relaxed) % 100))
 }
