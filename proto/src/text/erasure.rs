@@ -42,7 +42,12 @@ pub fn misses(fields: &[String], report: &ErasureReport) -> Vec<String> {
         let is_below = |inner: &str, outer: &str| {
             inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         };
-        !report.removed.iter().any(|removed| is_below(&removed.name, &name) || is_below(&name, &removed.name))
+        // The report has quotes around the same names as a query.
+        let mut removed = report
+            .removed
+            .iter()
+            .map(|removed| name_in(&removed.name).unwrap_or_else(|| removed.name.clone()));
+        !removed.any(|removed| is_below(&removed, &name) || is_below(&name, &removed))
     };
     let under = if report.other_names.is_empty() { "" } else { " under this name" };
     fields
@@ -70,7 +75,7 @@ mod tests {
     fn a_name_that_finds_nothing_is_reported_with_or_without_quotes() {
         let mut report =
             ErasureReport { matches: 1, removed: vec![Default::default()], ..Default::default() };
-        report.removed[0].name = "e mail".to_owned();
+        report.removed[0].name = r#""e mail""#.to_owned();
         let fields = [r#""e mail""#, r#""_mail"^=a"#, "phone", "@metadata"].map(str::to_owned);
         assert_eq!(
             misses(&fields, &report),
