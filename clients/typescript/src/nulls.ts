@@ -1,5 +1,8 @@
 // Reads the null that other languages store for a field without a value.
 
+import { coercedNull } from "./guarded-fields.js";
+import { CONVERSIONS, guardedValibot } from "./guarded-valibot.js";
+import { guardedZod } from "./guarded-zod.js";
 import type { JsonSchema } from "./json-schema.js";
 import { Probe, syncOnly } from "./probe.js";
 import { choicesOf, type ObjectPart, type Schema } from "./schema-parts.js";
@@ -24,16 +27,13 @@ interface Parts extends Schema {
   value?: unknown;
 }
 
-/** The actions of Valibot that make another value of null, as `z.coerce` does. */
-const CONVERSIONS: unknown[] = ["to_date", "to_number", "to_string", "to_boolean"];
-
 const verdicts = new WeakMap<Schema, Verdict>();
 const roots = new WeakMap<Schema, Place>();
 const optionals = new WeakMap<Schema, boolean>();
 
 /**
  * Removes each null that stands for a missing optional field, as it does for a node. Throws if `z.coerce` would make
- * 1970, 0, false or "null" of one. Any other null is left to the schema, as are those in parts that it does not expose.
+ * 1970, 0, false or "null" of one. Any other null is left to `guarded`.
  */
 export function settleNulls(schema: Schema, data: unknown): void {
   let root = roots.get(schema);
@@ -42,6 +42,14 @@ export function settleNulls(schema: Schema, data: unknown): void {
     roots.set(schema, root);
   }
   if (Array.isArray(data) || isObject(data)) root.settle(data as Record<string, unknown>, []);
+}
+
+/**
+ * The schema for data that has a null. Only a run shows what reaches a coercion behind `lazy` or an earlier step,
+ * and the result does not tell whether the application has chosen its 0. So the coercions of a copy refuse the null.
+ */
+export function guarded<S extends Schema>(schema: S): S {
+  return (schema["~standard"].vendor === "valibot" ? guardedValibot(schema) : guardedZod(schema)) as S;
 }
 
 /** The stored name, and then the former ones, of the field at a dotted path of the code. */
@@ -128,7 +136,7 @@ function isMissing(schemas: Schema[], path: string[], isElement: boolean): boole
   const coercing = schemas.find(coercesNull);
   if (!coercing) return false;
   const coercion = coercing["~standard"].vendor === "zod" ? "z.coerce" : "its schema";
-  throw new TypeError(`${path.join(".")}: is null, which ${coercion} would turn into another value: make it nullable`);
+  throw new TypeError(`${path.join(".")}: ${coercedNull(coercion)}`);
 }
 
 function verdictOf(schema: Schema): Verdict {
