@@ -39,7 +39,7 @@ import {
   scheduledOf,
 } from "./pending.js";
 import { type Position, positionMessage, positionOf, START } from "./position.js";
-import { optionalQueryMessage, type QueryLike } from "./query.js";
+import { confirmation, optionalQueryMessage, type QueryLike } from "./query.js";
 import { Reader, type ReadOptions } from "./reader.js";
 import { RequestContext, withRequestContext } from "./request-context.js";
 import { type SaveOptions, Saver } from "./save.js";
@@ -151,6 +151,7 @@ export class Client implements AsyncDisposable {
   /** Reads the latest match of each criterion, all from one view. */
   async latest(boundary: string, query: QueryLike, options: CallOptions = {}): Promise<Found> {
     checkNames("latest", options);
+    await confirmation([query]);
     return (await readLatest({ cluster: this.#cluster, boundary, options, bond: new Bond() }, query)).found;
   }
 
@@ -163,6 +164,7 @@ export class Client implements AsyncDisposable {
   /** Counts the events that match, or all, up to the current head. */
   async count(boundary: string, query?: QueryLike, options: CallOptions = {}): Promise<number> {
     checkNames("count", options);
+    await confirmation([query]);
     return countEvents(this, { boundary, query: optionalQueryMessage(query) }, options);
   }
 
@@ -205,6 +207,7 @@ export class Client implements AsyncDisposable {
    */
   async state<S>(boundary: string, model: Model<S>, options: StateOptions = {}): Promise<S> {
     checkNames("state", options);
+    await confirmation([model.query]);
     const [asOf, eventsMax] = [options.asOf, options.eventsMax ?? EVENTS_MAX];
     const reading = { cluster: this.#cluster, boundary, options: { signal: options.signal }, bond: new Bond() };
     if (asOf !== undefined) return model.stateOf(await readAsOf(reading, model.facts, eventsMax, asOf));
@@ -221,6 +224,7 @@ export class Client implements AsyncDisposable {
     options: CallOptions = {},
   ): Promise<string[]> {
     const queries = models.map((one) => (one instanceof Model ? one.query : one));
+    await confirmation(queries);
     return this.#advice.ensure(boundary, queries, options);
   }
 
@@ -264,6 +268,7 @@ export class Client implements AsyncDisposable {
     });
     const holdsEvents = options.holdsEvents ?? false;
     const definition = { name, fields: keys, where: optionalQueryMessage(options.where), holdsEvents };
+    await confirmation([options.where]);
     return (await this.call(v1.Indexes.method.createIndex, { boundary, definition }, options)).index as v1.Index;
   }
 

@@ -10,7 +10,7 @@ import { eventsOf, type Facts, type Found, queryOf } from "./facts.js";
 import { Bond } from "./identity.js";
 import type { Cancellable } from "./options.js";
 import { NOTHING } from "./position.js";
-import { queryMessage } from "./query.js";
+import { confirmation, queryMessage } from "./query.js";
 import { warnOfOtherCondition } from "./reused-key.js";
 import type { Saver } from "./save.js";
 import { checkNames } from "./slips.js";
@@ -90,6 +90,8 @@ export class Decider {
   async decide(question: Question): Promise<Decided> {
     const { boundary, facts, options } = question;
     checkQuestion(question);
+    const confirmed = confirmation(facts.map(queryOf));
+    if (confirmed) await confirmed;
     const { attemptsMax, signal } = options;
     const { requestTimeoutMs } = this.cluster.settings;
     const queryKeys = () => facts.map((each) => `${boundary} query ${bytesOf(each)}`);

@@ -3,7 +3,7 @@
 import { call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import type { CallOptions } from "./options.js";
-import { type QueryLike, queryMessage } from "./query.js";
+import { confirmation, type QueryLike, queryMessage } from "./query.js";
 import { erasedNames, withoutExpectedWarnings } from "./stored-names.js";
 import * as v1 from "./v1/index.js";
 
@@ -61,6 +61,7 @@ export async function erase(
     id: confirm ?? "",
     confirm: confirm !== undefined,
   };
+  await confirmation([query]);
   const erased = (await call(cluster, v1.Erasures.method.erase, request, { ...rest, timeoutMs })) as Erased;
   erased.report.warnings = withoutExpectedWarnings(query, fields, erased.report.warnings);
   return erased;

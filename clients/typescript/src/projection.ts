@@ -7,6 +7,7 @@ import type { CallOptions, Cancellable } from "./options.js";
 import { type Position, positionMessage } from "./position.js";
 import { ProjectionLog, shown } from "./projection-log.js";
 import { isTransient, PAUSE_FIRST_MS, ProjectionRun, type Shared } from "./projection-run.js";
+import { confirmation } from "./query.js";
 import type { Decoded, Selection } from "./selection.js";
 import { backoff, now, sleep, within } from "./waiting.js";
 
@@ -81,6 +82,8 @@ export class Projection<E extends { data: object }, Db> {
    * events before it; and `ApiError` with the reason `HISTORY_LOST` if a restore has lost applied events.
    */
   async run({ signal }: Cancellable = {}): Promise<void> {
+    const confirmed = confirmation([this.options.events]);
+    if (confirmed) await confirmed;
     try {
       await this.#follow(undefined, signal);
     } catch (error) {
@@ -93,6 +96,7 @@ export class Projection<E extends { data: object }, Db> {
    * unavailable cluster or database for the client's `requestTimeoutMs`.
    */
   async catchUp({ signal }: Cancellable = {}): Promise<void> {
+    await confirmation([this.options.events]);
     await this.#follow(await this.#log.latestMatch(signal), signal);
   }
 
@@ -104,6 +108,7 @@ export class Projection<E extends { data: object }, Db> {
    */
   async wait({ timeoutMs = 30_000, signal }: CallOptions = {}): Promise<void> {
     const { name, store } = this.options;
+    await confirmation([this.options.events]);
     const ending = new AbortController();
     let advice = "no node has responded";
     const poll = async (signal: AbortSignal) => {
@@ -139,6 +144,7 @@ export class Projection<E extends { data: object }, Db> {
    */
   async reset(clear: (db: Db) => unknown, { acceptPartial = false }: ResetOptions = {}): Promise<void> {
     const { name, boundary, store } = this.options;
+    await confirmation([this.options.events]);
     const cut = !acceptPartial && (await this.#patiently(() => store.checkpoint(name))) && (await this.#cut());
     if (cut) {
       throw new ProjectionError(
@@ -153,6 +159,7 @@ export class Projection<E extends { data: object }, Db> {
   /** Lets the read model go on with this selection, although it was built with one that chose other events. */
   async acceptSelection({ signal }: Cancellable = {}): Promise<void> {
     const { name, store } = this.options;
+    await confirmation([this.options.events]);
     const log = await this.#log.describe(signal);
     const isAccepted = async () => {
       const text = await store.checkpoint(name);

@@ -131,11 +131,15 @@ export class Criterion {
 /** Matches the events that match any of its criteria. */
 export class Query {
   /** @internal */
-  constructor(private readonly criteria: v1.Criterion[]) {}
+  constructor(
+    private readonly criteria: v1.Criterion[],
+    /** @internal See `Translator.doubts`. A query that is built from others has theirs. */
+    readonly doubts: readonly Promise<void>[] = [],
+  ) {}
 
   /** The others must hold of the same event, too. Throws `RangeError` if that gives more than 1,024 alternatives. */
   and(...others: (Criterion | Query)[]): Query {
-    return new Query(others.map(criteriaOf).reduce(product, this.criteria));
+    return new Query(others.map(criteriaOf).reduce(product, this.criteria), doubtsOf([this, ...others]));
   }
 
   /** Whatever this query or one of the others matches. */
@@ -184,7 +188,7 @@ export function everyEvent(): Criterion {
 export function not(query: Criterion | Query): Query {
   checkOneArgument(arguments, "not() takes one query: join several with or()");
   const parts = criteriaOf(query).map(({ tags }) => tags.map(negated));
-  return parts.length > 0 ? new Query(parts.reduce(product)) : anyOf([everyEvent()]);
+  return parts.length > 0 ? new Query(parts.reduce(product), doubtsOf([query])) : anyOf([everyEvent()]);
 }
 
 /** The events that one save has written. */
@@ -196,7 +200,8 @@ export function writeId(ofSave: string): Criterion {
 /** Whatever one of the alternatives matches. A node refuses a query without any. */
 export function anyOf(alternatives: Iterable<Criterion | Query>): Query {
   checkOneArgument(arguments, "anyOf() takes one list: write anyOf([a, b])");
-  return new Query([...alternatives].flatMap(criteriaOf));
+  const all = [...alternatives];
+  return new Query(all.flatMap(criteriaOf), doubtsOf(all));
 }
 
 /** Further arguments would be lost, unless they are those that `map`, `forEach` or `Array.from` add. */
@@ -207,6 +212,21 @@ export function checkOneArgument(given: IArguments, advice: string): void {
     more.length === 2 && typeof more[1] === "object" && (typeof more[0] === "number" || more[0] === first);
   const isIndex = more.length === 1 && typeof more[0] === "number" && typeof first !== "number";
   if (!isCallback && !isIndex && more.some((one) => one !== undefined)) throw new TypeError(advice);
+}
+
+/**
+ * Rejects if a selection within these queries turns out to miss events. Every call awaits it before it sends them.
+ * It is no promise if nothing is in doubt, so that a call need not give up its turn.
+ */
+export function confirmation(queries: readonly (QueryLike | undefined)[]): Promise<unknown> | undefined {
+  const doubts = doubtsOf(queries);
+  return doubts.length > 0 ? Promise.all(doubts) : undefined;
+}
+
+function doubtsOf(queries: readonly (QueryLike | undefined)[]): Promise<void>[] {
+  const doubts: Promise<void>[] = [];
+  for (const query of queries) if (query instanceof Query) doubts.push(...query.doubts);
+  return doubts;
 }
 
 export function queryMessage(query: QueryLike): v1.Query {

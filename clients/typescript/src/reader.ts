@@ -10,7 +10,7 @@ import { type Consistency, consistencyMessage, Feed } from "./feed.js";
 import { Bond } from "./identity.js";
 import { type Cancellable, positive } from "./options.js";
 import { NOTHING, Position, positionMessage, positionOf, START } from "./position.js";
-import { optionalQueryMessage, type QueryLike } from "./query.js";
+import { confirmation, optionalQueryMessage, type QueryLike } from "./query.js";
 import * as v1 from "./v1/index.js";
 import { now } from "./waiting.js";
 
@@ -46,7 +46,7 @@ export class Reader implements AsyncIterable<Event> {
   constructor(
     private readonly cluster: Cluster,
     boundary: string,
-    query: QueryLike | undefined,
+    private readonly query: QueryLike | undefined,
     { from, after, count, descending, consistency, signal }: ReadOptions,
     private readonly bond = new Bond(),
     freshness = consistencyMessage(consistency),
@@ -115,6 +115,8 @@ export class Reader implements AsyncIterable<Event> {
   }
 
   private async fill(): Promise<void> {
+    const confirmed = confirmation([this.query]);
+    if (confirmed) await confirmed;
     const { feed, cluster, bond } = this;
     const signal = feed.closed;
     let attempts = new Attempts(cluster, { signal });

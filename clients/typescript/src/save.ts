@@ -20,6 +20,7 @@ import { failureOf } from "./failure.js";
 import { Bond } from "./identity.js";
 import { checkLimits, UNCHECKED_BYTES_MAX } from "./limits.js";
 import type { CallOptions } from "./options.js";
+import { confirmation } from "./query.js";
 import { hasRequestContext, stamp } from "./request-context.js";
 import { checkNames } from "./slips.js";
 import { type TraceAttempt, withSaveSpan } from "./spans.js";
@@ -90,6 +91,9 @@ export class Saver {
     stamp(message.events);
     const encoded = toBinary(v1.SaveEventsRequestSchema, message);
     const request = { boundary, events, options: { observe, tracking, key } };
+    const observations = [...observe, ...events.flatMap(({ fireIf }) => fireIf ?? [])];
+    const confirmed = confirmation(observations.map(({ query }) => query));
+    if (confirmed) await confirmed;
     return this.send({ request, message, encoded, bond: decision?.bond ?? new Bond() }, options);
   }
 

@@ -6,7 +6,7 @@ import type { Codec } from "./codec.js";
 import { ApiError } from "./errors.js";
 import { Model } from "./model.js";
 import type { CallOptions } from "./options.js";
-import { type QueryLike, queryMessage } from "./query.js";
+import { confirmation, type QueryLike, queryMessage } from "./query.js";
 import { Selection } from "./selection.js";
 import { unpinned } from "./stored-forms.js";
 import type { Events, Schemas } from "./typed.js";
@@ -78,6 +78,7 @@ export async function checkModels(
   for (const given of models) {
     const one = given instanceof Selection ? given.latest() : given;
     const { query, codecs } = one instanceof Model ? one : { query: one, codecs: [] };
+    await confirmation([query]);
     const schemas = [...new Set(codecs)].flatMap((codec) => codec.schemaMessage([]) ?? []);
     const request = { boundary, query: queryMessage(query), schemas };
     let response: v1.CheckQueryResponse | undefined;

@@ -37,7 +37,6 @@ export type Decoded<E> = E & { stored: Event };
 interface Compared {
   /** By the stored event type. */
   paths: ReadonlyMap<string, readonly string[]>;
-  doubts: readonly Promise<void>[];
 }
 
 /** Typed events; `Events.select` makes one. Every call that takes a query takes it. */
@@ -47,13 +46,13 @@ export class Selection<E extends { data: object }> extends Query {
 
   /** @internal */
   constructor(query: Query, codecs: Map<string, Codec>, compared: Compared[] = []) {
-    super(query.messages());
+    super(query.messages(), query.doubts);
     const paths = new Map<string, string[]>();
     for (const [type, more] of compared.flatMap((one) => [...one.paths])) {
       paths.set(type, [...new Set([...(paths.get(type) ?? []), ...more])]);
     }
     this.#codecs = codecs;
-    this.#compared = { paths, doubts: compared.flatMap(({ doubts }) => doubts) };
+    this.#compared = { paths };
   }
 
   /**
@@ -69,7 +68,7 @@ export class Selection<E extends { data: object }> extends Query {
     const where = new Where(this.#codecs);
     const narrowed = (...all: (Criterion | Query)[]) => {
       const paths = new Map([...this.#codecs.keys()].map((type) => [type, [...where.paths]]));
-      const compared = [this.#compared, { paths, doubts: where.doubts }];
+      const compared = [this.#compared, { paths }];
       return new Selection<E>(where.resolved(this.and(...all)), this.#codecs, compared);
     };
     if (typeof condition === "string" && typeof compare === "function") return narrowed(compare(where.key(condition)));
@@ -129,8 +128,8 @@ export class Selection<E extends { data: object }> extends Query {
 
   /** @internal */
   async decodeAll(events: Event[]): Promise<Decoded<E>[]> {
-    const { paths, doubts } = this.#compared;
-    if (doubts.length > 0) await Promise.all(doubts);
+    const { paths } = this.#compared;
+    if (this.doubts.length > 0) await Promise.all(this.doubts);
     const decoded: object[] = [];
     for (const stored of events) {
       try {

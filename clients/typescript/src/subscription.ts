@@ -8,7 +8,7 @@ import { type Consistency, consistencyMessage, Feed } from "./feed.js";
 import type { Pin } from "./identity.js";
 import type { CallOptions, Cancellable } from "./options.js";
 import { type Position, positionMessage, positionOf, START } from "./position.js";
-import { Criterion, optionalQueryMessage, Query, type QueryLike } from "./query.js";
+import { Criterion, confirmation, optionalQueryMessage, Query, type QueryLike } from "./query.js";
 import { checkNames } from "./slips.js";
 import type { Node } from "./transport/node.js";
 import type { Headers } from "./transport/wire.js";
@@ -60,6 +60,7 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
   private readonly feed: Feed<typeof v1.CatchUpSubscribeToEventsResponseSchema, Event | CaughtUp>;
   /** @internal */
   readonly request: v1.CatchUpSubscribeToEventsRequest;
+  private readonly query: QueryLike | undefined;
   private taken: Position | undefined;
   /** The last event that has arrived, or else the start. */
   private lastEvent = START;
@@ -82,6 +83,7 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
       throw new TypeError("subscribe() takes its query in the options: subscribe(boundary, { query })");
     }
     checkNames("subscribe", options);
+    this.query = options.query;
     this.request = create(v1.CatchUpSubscribeToEventsRequestSchema, {
       boundary,
       query: optionalQueryMessage(options.query),
@@ -161,6 +163,8 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
   }
 
   private async fill(): Promise<void> {
+    const confirmed = confirmation([this.query]);
+    if (confirmed) await confirmed;
     // A healthy subscription has no time limit: the attempts count from the first failure.
     let attempts: Attempts | undefined;
     while (this.feed.isEmpty) {

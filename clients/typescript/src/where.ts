@@ -14,7 +14,7 @@ const MARK = "\0";
 export class Where {
   readonly paths = new Set<string>();
   /** See `Translator.doubts`. */
-  readonly doubts: Promise<void>[] = [];
+  private readonly doubts: Promise<void>[] = [];
   readonly #marked = new Map<string, Map<Codec, Alternatives>>();
 
   /** By the stored event type. */
@@ -35,7 +35,7 @@ export class Where {
     if (criteria.length === 0)
       throw new TypeError("no event can match this selection: its comparisons contradict each other");
     checkAlternatives(criteria.length);
-    return new Query(criteria);
+    return new Query(criteria, [...query.doubts, ...this.doubts]);
   }
 
   #compare(path: string, operator: string, value: unknown): Criterion {

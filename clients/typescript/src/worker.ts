@@ -3,6 +3,7 @@
 import type { Cluster } from "./cluster.js";
 import { milliseconds } from "./events.js";
 import { INT32_MAX, positive } from "./options.js";
+import { confirmation, type QueryLike } from "./query.js";
 import { checkNames } from "./slips.js";
 import type { ConsumeStarted } from "./v1/index.js";
 import { onAbort } from "./waiting.js";
@@ -22,6 +23,7 @@ export class Worker {
   readonly summary: Summary = { acked: 0, failed: 0, parked: 0, givenBack: 0, unconfirmed: 0 };
   private readonly plan: Plan;
   private readonly signal: AbortSignal | undefined;
+  private readonly query: QueryLike | undefined;
   private readonly differences = new Set<string>();
   private isStopped = false;
   private running: Run | undefined;
@@ -42,6 +44,7 @@ export class Worker {
         error,
       );
     this.signal = options.signal;
+    this.query = options.create?.query;
     this.plan = {
       opening: openMessage(boundary, group, options),
       concurrency: positive("concurrency", options.concurrency ?? 16, CONCURRENCY_MAX),
@@ -62,6 +65,8 @@ export class Worker {
    * @throws `ApiError` if a node refuses the worker, as after its group was deleted. The handlers finish first.
    */
   async run(handler: Handler<DeliveredWork>): Promise<Summary> {
+    const confirmed = confirmation([this.query]);
+    if (confirmed) await confirmed;
     if (this.running) throw new Error("this worker runs already: make another one, or raise its concurrency");
     this.cluster.enter();
     if (this.isStopped || this.signal?.aborted) return this.summary;

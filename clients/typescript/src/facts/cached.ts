@@ -42,7 +42,7 @@ export class CachedFacts extends Query {
     readonly initial: () => unknown,
     readonly evolve: (state: unknown, events: Event[]) => Promise<unknown>,
   ) {
-    super(query.messages());
+    super(query.messages(), query.doubts);
     const { name, version, key = "", store: _, ...others } = cached;
     if (
       typeof name !== "string" ||
