@@ -21,7 +21,8 @@ export const LOSSES: readonly Loss[] = [
       "declare the field as a string; otherwise let its writer drop them",
   },
   {
-    mayBeIn: (json) => json.includes('"__proto__"'),
+    // Without its quotes, because the search stops at every occurrence of its first character.
+    mayBeIn: (json) => json.includes("__proto__"),
     hasHappened: (stored, read) => hasProtoKey(stored) && isObject(read) && !hasProtoKey(read),
     describe: (field) => `has the key __proto__ in ${field}, which its schema drops: let its writer use another key`,
   },
