@@ -12,7 +12,7 @@ use url::Url;
 
 use crate::{
     dialect::{Dialect, Ignored},
-    json::{DEPTH_MAX, Json, Number, segment},
+    json::{DEPTH_MAX, Json, Number, find, segment},
     model::{Format, Id, Keyword, LIMITS, Properties, ROOT, Schema, Types},
     pattern::{Pattern, Patterns},
 };
@@ -68,6 +68,7 @@ pub(crate) fn compile(
         dialect: Dialect::of(&root, is_legacy),
         stored_forms: BTreeSet::new(),
         fields: BTreeSet::new(),
+        aliases: BTreeSet::new(),
         resources: BTreeMap::from([(base.clone(), &root)]),
         base: Rc::new(base),
         found: Vec::new(),
@@ -91,6 +92,8 @@ struct Compiler<'j, 'p> {
     /// The values of `x-stored-as`, and those of `properties`.
     stored_forms: BTreeSet<Id>,
     fields: BTreeSet<Id>,
+    /// The fields whose `x-alias-of` counts.
+    aliases: BTreeSet<Id>,
     /// By `$id` or `$anchor`.
     resources: BTreeMap<Url, Value<'j>>,
     /// Of the current subschema.
@@ -126,6 +129,7 @@ impl<'j> Compiler<'j, '_> {
                 let has_effect = match key {
                     "format" => self.stored_forms.contains(&id),
                     "x-formerly" => id == ROOT || self.fields.contains(&id),
+                    "x-alias-of" => self.aliases.contains(&id),
                     "x-attributes" | "x-additionalAttributes" => id == ROOT,
                     _ => !self.dialect.ignores(value, key),
                 };
@@ -150,6 +154,7 @@ impl<'j> Compiler<'j, '_> {
                 .flatten()
                 .filter_map(Keyword::properties)
                 .any(|object| !object.former.is_empty()),
+            has_aliases: !self.aliases.is_empty(),
             nodes,
             refuses_other_attributes,
             attributes: strings(root.get("x-attributes"))?,
@@ -325,10 +330,22 @@ impl<'j> Compiler<'j, '_> {
                 .extend(strings(value.get("x-formerly"))?.into_iter().map(|former| (former, index)));
         }
         properties.former.sort();
+        properties.aliases = self.aliases_among(&properties.named);
+        self.aliases.extend(properties.aliases.keys().map(|index| properties.named[*index].1));
         for (text, value) in members(schema.get("patternProperties"))? {
             properties.patterns.push((self.pattern(text, value)?, self.id_of(value)));
         }
         Ok(properties)
+    }
+
+    /// A mistake in `x-alias-of` is no error, because members of earlier releases accept any value of it.
+    fn aliases_among(&self, named: &[(String, Id)]) -> BTreeMap<usize, usize> {
+        let keyword_of = |index: usize| self.found[named[index].1].0.get("x-alias-of");
+        let sibling_of = |index| match keyword_of(index)? {
+            Json::String(name) => find(named, name).filter(|sibling| keyword_of(*sibling).is_none()),
+            _ => None,
+        };
+        (0..named.len()).filter_map(|index| Some((index, sibling_of(index)?))).collect()
     }
 
     fn pattern(&mut self, text: &str, place: Value<'j>) -> Checked<'j, Arc<Pattern>> {

@@ -27,6 +27,7 @@ pub(crate) struct Schema {
     /// The texts of the subschemas for the root's properties, unless they have a `$ref`.
     pub(crate) texts: BTreeMap<Id, String>,
     pub(crate) has_former_fields: bool,
+    pub(crate) has_aliases: bool,
     /// The subschemas that null fits whatever their keywords say, ascending.
     pub(crate) nullable: Vec<Id>,
     pub(crate) event_type: String,
@@ -150,6 +151,8 @@ pub(crate) struct Properties {
     pub(crate) named: Vec<(String, Id)>,
     /// Former names, ascending, each with an index of `named`.
     pub(crate) former: Vec<(String, usize)>,
+    /// The indexes in `named` of those with `x-alias-of`, each with that of the sibling which it names.
+    pub(crate) aliases: BTreeMap<usize, usize>,
     pub(crate) patterns: Vec<(Arc<Pattern>, Id)>,
     pub(crate) additional: Option<Id>,
 }

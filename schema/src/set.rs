@@ -28,6 +28,7 @@ pub struct Schemas {
     pub(crate) types: BTreeMap<String, EventType>,
     /// The types that have other names, or fields with other names.
     pub(crate) renamed: BTreeSet<String>,
+    pub(crate) has_aliases: bool,
     pub(crate) is_legacy: bool,
     is_strict: bool,
     /// The schemas that are added now are not stored yet.
@@ -146,6 +147,7 @@ impl Schemas {
         if schema.has_former_fields || !schema.former_types.is_empty() {
             self.renamed.extend(schema.former_types.iter().chain([&schema.event_type]).cloned());
         }
+        self.has_aliases |= schema.has_aliases;
         self.text_bytes += text.len();
         for name in &schema.former_types {
             self.types.entry(name.clone()).or_default().all.push(Arc::clone(&schema));

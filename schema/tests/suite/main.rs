@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod aliases;
 mod dialects;
 mod inference;
 mod limits;

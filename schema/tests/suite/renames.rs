@@ -20,7 +20,7 @@ fn schemas() -> Schemas {
     schemas
 }
 
-fn query(text: &str) -> Query {
+pub(crate) fn query(text: &str) -> Query {
     let criteria = parse_query(text).unwrap().criteria.into_iter().map(|criterion| {
         let tags = criterion.tags.into_iter().map(|tag| Tag {
             key: tag.name().to_owned(),
