@@ -101,7 +101,7 @@ func (f *comparedField) resolve(s *shape, name string) bool {
 		}
 	case opaqueShape:
 		f.isAsWritten = true
-		if s.plain == nil || hasMethod(s.goType, encoders) || !f.resolve(s.plain, name) {
+		if s.plain == nil || s.hasOwnEncoder || !f.resolve(s.plain, name) {
 			f.addWrittenKeys(s.plain, name)
 		}
 		return true
@@ -199,11 +199,6 @@ func (f *comparedField) otherForm(value any, steps []step) (problem string) {
 		for _, name := range steps[0].formerNames {
 			if inner := object[name]; inner != nil {
 				return f.otherForm(inner, steps[1:])
-			}
-		}
-		for key, inner := range object {
-			if inner != nil && steps[0].index != nil && strings.EqualFold(key, steps[0].name) {
-				problem = "under the name " + key + ": add that name to the tag formerly"
 			}
 		}
 	}

@@ -58,8 +58,9 @@ func (c *Client) declare(ctx context.Context, boundary string, events []DomainEv
 	return response.GetSchemas(), err
 }
 
-// Check reports the stored events that lack a field which the model compares, or have it in another JSON type, and those
-// that cannot be decoded. It reads all events of the model's types, so call it before a deployment and not at every start.
+// Check reports the stored events that lack a field which the model compares, or have it in another JSON type, those
+// that cannot be decoded, and those with a key that differs from the name of a field only in case. It reads all events of
+// the model's types, so call it before a deployment and not at every start.
 func (m Model[S]) Check(ctx context.Context, client *Client, boundary string) ([]*v1.QueryFinding, error) {
 	query, err := m.Query().Proto()
 	if err != nil {
@@ -78,7 +79,7 @@ func (m Model[S]) Check(ctx context.Context, client *Client, boundary string) ([
 			return nil, err
 		}
 		if response.Complete {
-			more, err := client.undecodable(ctx, boundary, types)
+			more, err := client.decoderFindings(ctx, boundary, types)
 			return append(response.Findings, more...), err
 		}
 		request.UntilPosition = response.UntilPosition

@@ -151,7 +151,11 @@ func (s Selection[E]) decode(stored *Event, logger *slog.Logger) (data E, err er
 			field.warnOfOtherForm(object, stored, logger)
 		}
 	}
-	value, err := decodeTyped(t, object, stored)
+	otherCases := shapeOf(t).otherCases(object)
+	for _, one := range otherCases {
+		one.warnOnce(t, stored, logger)
+	}
+	value, err := decodeTyped(t, object, stored, len(otherCases) > 0)
 	if err != nil {
 		return data, &DecodeError{stored.Position, stored.Type, err}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
 	"slices"
@@ -27,6 +28,10 @@ type shape struct {
 	unexported string
 	// plain is the shape that a struct with its own encoding would have without it.
 	plain *shape
+	// hasOwnEncoder is set beside plain if the stored keys need not be the names of its fields.
+	hasOwnEncoder bool
+	// lacksFormerNames is set by shapeOf if no field at any depth has one, which spares the decoder a walk.
+	lacksFormerNames bool
 }
 
 type shapeKind int
@@ -65,9 +70,17 @@ func hasMethod(t reflect.Type, interfaces []reflect.Type) bool {
 func shapeOf(t reflect.Type) *shape {
 	known, ok := shapes.Load(t)
 	if !ok {
-		known, _ = shapes.LoadOrStore(t, buildShape(t, map[reflect.Type]*shape{}))
+		parts := map[reflect.Type]*shape{}
+		built := buildShape(t, parts)
+		built.lacksFormerNames = !slices.ContainsFunc(slices.Collect(maps.Values(parts)), (*shape).hasRenamedField)
+		known, _ = shapes.LoadOrStore(t, built)
 	}
 	return known.(*shape)
+}
+
+func (s *shape) hasRenamedField() bool {
+	fields := cmp.Or(s.plain, s).fields
+	return slices.ContainsFunc(fields, func(field shapeField) bool { return len(field.formerNames) > 0 })
 }
 
 func withoutPointers(t reflect.Type) reflect.Type {
@@ -91,6 +104,7 @@ func buildShape(t reflect.Type, begun map[reflect.Type]*shape) *shape {
 		if kind == reflect.Struct {
 			s.plain = &shape{kind: structShape, goType: t}
 			s.plain.addFields(begun)
+			s.hasOwnEncoder = hasMethod(t, encoders)
 		}
 	case kind == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
 		s.kind = scalarShape
@@ -195,6 +209,9 @@ func (s *shape) walk(value any, visit func(*shape, any) (any, error)) (_ any, er
 // moveFormerFields gives each field the first value among its name and its former names. It reports whether it has
 // changed anything.
 func (s *shape) moveFormerFields(value any) (hasChanged bool, err error) {
+	if s.lacksFormerNames {
+		return false, nil
+	}
 	_, err = s.walk(value, func(s *shape, value any) (any, error) {
 		if s.plain != nil {
 			inner, err := s.plain.moveFormerFields(value)

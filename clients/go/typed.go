@@ -27,6 +27,8 @@ import (
 //   - A stored event that lacks a field is a [*DecodeError], unless that field can be nil or has omitempty or omitzero.
 //   - The tag formerly:"client,buyer" gives the names under which a field was stored before. It is read from the first
 //     of its names that has a value, and [Selection.Where] finds each.
+//   - A key that differs from the name of a field only in case is read only if the exact key is absent. Conditions and
+//     erasures miss it, so it causes a warning. Add it to the tag formerly, and declare the type.
 //   - An event that has unexported fields, or that would not be read back as the same value, is refused before it is
 //     sent. Fields with the tag json:"-" do not count.
 //
@@ -95,7 +97,7 @@ func checkUpcast(event DomainEvent, message *v1.EventToSave) error {
 	if err != nil {
 		return err
 	}
-	read, err := decodeTyped(t, object, asIfStored(message))
+	read, err := decodeTyped(t, object, asIfStored(message), false)
 	if err != nil {
 		return fmt.Errorf("%s: %w", problem, err)
 	}
@@ -198,23 +200,33 @@ func unmarshalObject(data []byte) (map[string]any, error) {
 }
 
 // decodeTyped may change the object, which is the data of the stored event.
-func decodeTyped(t reflect.Type, object map[string]any, stored *Event) (any, error) {
+func decodeTyped(t reflect.Type, object map[string]any, stored *Event, hasOtherCase bool) (any, error) {
+	object, data, err := applyUpcast(t, object, stored)
+	// This follows the upcast, which must get the data as it is stored.
+	if err == nil && hasOtherCase {
+		data, err = withoutOverruledKeys(shapeOf(t), object, data)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return unmarshalTyped(t, object, data)
+}
+
+// applyUpcast returns the current form of the stored object, and its JSON.
+func applyUpcast(t reflect.Type, object map[string]any, stored *Event) (map[string]any, []byte, error) {
 	upcaster, ok := prototypeOf(t).(Upcaster)
 	if !ok {
-		return unmarshalTyped(t, object, stored.Data)
+		return object, stored.Data, nil
 	}
 	if err := upcaster.Upcast(object, stored); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	// The upcast may have put values of any Go type into it.
 	data, err := marshalJSON(object)
 	if err == nil {
 		object, err = unmarshalObject(data)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return unmarshalTyped(t, object, data)
+	return object, data, err
 }
 
 // prototypeOf returns a pointer to a zero value, which has the methods of both kinds of receiver.
