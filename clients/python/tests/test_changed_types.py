@@ -11,7 +11,20 @@ import pydantic
 import pytest
 from pydantic.alias_generators import to_camel
 
-from tidemark_client import START, Cached, Group, NewEvent, Position, new_event, select, stored_as, v1
+from tidemark_client import (
+    NOTHING,
+    START,
+    ApiError,
+    Cached,
+    Group,
+    NewEvent,
+    Observation,
+    Position,
+    new_event,
+    select,
+    stored_as,
+    v1,
+)
 
 
 def price_set(upcast):
@@ -116,6 +129,7 @@ def test_populate_by_name_is_no_rename_and_still_finds_what_it_reads(tidemark, c
     [declared] = client.call("EventTypes.ListSchemas", v1.ListSchemasRequest(boundary=boundary)).schemas
     assert "formerly" not in declared.schema
     assert json.loads(declared.schema)["required"] == ["orderId"]
+    assert json.loads(declared.schema)["properties"]["order_id"] == {"x-alias-of": "orderId"}
     orders = select(Ordered).where(lambda e: e.order_id == "o-1")
     client.ensure_indexes(boundary, orders)
     again = orders.latest().decide(lambda last: Ordered(order_id=last.order_id, lines=[Line(item_id="i-1")]))
@@ -135,6 +149,33 @@ class Home(pydantic.BaseModel):
 class Settled(pydantic.BaseModel):
     model_config = Line.model_config
     main_home: Home
+
+
+@pytest.mark.parametrize("name", ["main_home.post_code", "mainHome.post_code"])
+def test_a_strict_boundary_refuses_a_raw_condition_on_a_name_in_the_code(tidemark, name):
+    tidemark.strict(Settled)
+    event = Settled(main_home=Home(post_code="LS1"))
+    tidemark.client.save(tidemark.boundary, event)
+    with pytest.raises(ApiError, match=r"did you mean mainHome\.postCode\?"):
+        tidemark.client.save(tidemark.boundary, event, observe=Observation(f"@type=Settled and {name}=LS1", NOTHING))
+
+
+@pytest.mark.parametrize(
+    "test",
+    [
+        lambda e: e.main_home.post_code == "LS1",
+        lambda e: e.main_home.post_code != "LS1",
+        lambda e: e.main_home.post_code > "LS1",
+        lambda e: e.main_home.post_code == None,  # noqa: E711
+        lambda e: e.main_home.post_code != None,  # noqa: E711
+        lambda e: e.main_home.town == "Leeds",
+    ],
+)
+def test_a_strict_boundary_accepts_the_selections_that_compare_both_names(tidemark, test):
+    tidemark.strict(Settled)
+    settle = select(Settled).where(test).latest().decide(lambda _: Settled(main_home=Home(post_code="LS1")))
+    for _ in range(2):
+        assert tidemark.client.execute(tidemark.boundary, settle).written
 
 
 @pytest.mark.parametrize("name", ["main_home.post_code", "mainHome.postCode"])

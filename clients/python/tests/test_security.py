@@ -153,3 +153,16 @@ def test_an_upgraded_client_needs_no_manage_where_populate_by_name_was_a_rename(
     with connect(secrets, Credentials.token_file(secrets / "anna.token")) as client:
         assert not client.declare("shop", Shipped)[0].is_new
     assert "still have names of the code as former names" in caplog.text
+
+
+def test_an_upgraded_client_needs_no_manage_where_a_name_in_the_code_was_a_plain_field(secrets, caplog):
+    class Packed(pydantic.BaseModel, populate_by_name=True):
+        order_id: str = pydantic.Field(alias="orderId")
+
+    earlier = {"type": "object", "properties": {"orderId": {"type": "string"}, "order_id": {}}, "required": ["orderId"]}
+    schemas = [v1.EventTypeSchema(event_type="Packed", schema=json.dumps(earlier))]
+    with connect(secrets, Credentials.token_file(secrets / "admin.token")) as admin:
+        admin.call("EventTypes.DeclareSchemas", v1.DeclareSchemasRequest(boundary="shop", schemas=schemas))
+    with connect(secrets, Credentials.token_file(secrets / "anna.token")) as client:
+        assert not client.declare("shop", Packed)[0].is_new
+    assert "do not mark names of the code as aliases yet" in caplog.text

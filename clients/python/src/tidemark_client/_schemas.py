@@ -34,6 +34,7 @@ _JSON_TYPES: dict[type, str] = {
 }
 _OWN_NAME = "\0name"
 """A keyword that is never sent: the name in the code that `populate_by_name` has put into `x-formerly`."""
+_ALIAS_OF = "x-alias-of"
 _OTHER_TYPES = [((bytes,), "string"), ((dict,), "object"), ((list, tuple, set, frozenset), "array")]
 
 
@@ -69,6 +70,7 @@ async def _earlier_declared(
     """Looks for the new schemas as earlier releases of the client have derived them, so an upgrade needs no MANAGE."""
     request.dry_run = True
     forms: list[tuple[Callable[[Schema], Schema], str]] = [
+        (_with_unmarked_aliases, "do not mark names of the code as aliases yet"),
         (lambda schema: schema, "still have names of the code as former names"),
         (unpinned, "do not check the stored form of values yet"),
     ]
@@ -108,15 +110,20 @@ def _as_message(name: str, schema: Schema) -> v1.EventTypeSchema:
 
 
 def _without_renames_by_name(schema: Any) -> Any:
-    """`populate_by_name` declares no rename. Selections still compare those names, so they become fields."""
+    """`populate_by_name` declares no rename. Selections still compare those names, so they become aliases."""
     if not isinstance(schema, dict):
         return [_without_renames_by_name(part) for part in schema] if isinstance(schema, list) else schema
     result = {key: _without_renames_by_name(value) for key, value in schema.items()}
-    for field in list(result.values()):
+    for stored_name, field in list(result.items()):
         if isinstance(field, dict) and (own := field.pop(_OWN_NAME, None)):
             field |= _listed("x-formerly", [name for name in field.pop("x-formerly") if name != own])
-            result.setdefault(own, {})
+            result.setdefault(own, {_ALIAS_OF: stored_name})
     return result
+
+
+def _with_unmarked_aliases(schema: Schema) -> Schema:
+    unmarked: Schema = without_keyword(_without_renames_by_name(schema), _ALIAS_OF)
+    return unmarked
 
 
 def _listed(keyword: str, names: list[str]) -> Schema:
