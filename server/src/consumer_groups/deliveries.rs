@@ -98,7 +98,7 @@ pub(super) struct DeliveryTracker {
     consumers: BTreeMap<ConsumerId, BTreeSet<Position>>,
     /// Consumers that have lost their streams, and may still be working.
     absent: BTreeSet<ConsumerId>,
-    /// The events that have timed out at each consumer since it last spoke. Any of their handlers may have hung it.
+    /// The events that have timed out at each consumer, and with which it may still be busy. Any of their handlers may have hung it.
     unanswered: BTreeMap<ConsumerId, BTreeSet<Position>>,
     lines: BTreeMap<Key, KeyQueue>,
     skipped: Skipped,

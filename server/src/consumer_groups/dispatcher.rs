@@ -317,10 +317,11 @@ impl Dispatcher {
                     consumer.credit = consumer.credit.saturating_add(more).min(CREDIT_MAX);
                     consumer.conduct = Conduct::Answers;
                 }
-                self.tracker.forget_unanswered(id);
+                self.note_answers(id, &[]);
             }
             Message::Settle(id, claims) => {
                 self.heard(id, &claims.said);
+                self.note_answers(id, &claims.deliveries);
                 self.claim(id, claims);
             }
             Message::Search => {
@@ -342,7 +343,6 @@ impl Dispatcher {
     }
 
     fn heard(&mut self, id: ConsumerId, said: &ConsumerVerdict) {
-        self.tracker.forget_unanswered(id);
         let Some(consumer) = self.consumers.get_mut(&id) else { return };
         consumer.active_until_ms = self.clock.now_ms() + self.group.definition.ack_timeout_ms;
         if matches!(said, ConsumerVerdict::Release) {

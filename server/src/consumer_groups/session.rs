@@ -114,6 +114,7 @@ impl Groups {
             tags: Arc::clone(&tags),
             deliveries: sender,
             conduct: Conduct::Answers,
+            is_worker: !opening.worker_id.is_empty(),
             active_until_ms: 0,
             leaves_at: None,
         };

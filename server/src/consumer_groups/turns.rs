@@ -4,6 +4,9 @@
 //! another one could handle. So while another consumer works, an event does not return to the consumer at which it has
 //! just timed out, and a consumer that hangs gets only one new event at a time, with which it can show that it is back.
 //!
+//! A worker never gets an event again before it has answered the delivery that has timed out. It would otherwise wake up to a queue of
+//! copies, and hang on them while it holds other events.
+//!
 //! An event that may have crashed a consumer goes to one that has no other, and gets no other meanwhile.
 //! Except in the event's last attempt, handlers that have asked for more time do not count for that.
 
@@ -29,10 +32,12 @@ impl Turns<'_> {
     pub(super) fn taker(&self, position: Position) -> Option<ConsumerId> {
         let examiner = self.examiner();
         if self.tracker.is_suspect(position) {
-            return examiner
-                .filter(|id| self.tracker.is_clear_for(*id, position) && self.consumers[id].can_take());
+            let can_take =
+                |id: &ConsumerId| self.consumers[id].can_take() && !self.owes_answer(*id, position);
+            return examiner.filter(can_take).filter(|id| self.tracker.is_clear_for(*id, position));
         }
-        let is_free = |id: ConsumerId| Some(id) != examiner && !self.tracker.tries_suspect(id);
+        let is_kept_for_suspect = |id: ConsumerId| Some(id) == examiner || self.tracker.tries_suspect(id);
+        let is_free = |id: ConsumerId| !is_kept_for_suspect(id) && !self.owes_answer(id, position);
         let later = self.consumers.range((Bound::Excluded(self.last_served), Bound::Unbounded));
         let in_turn = later.chain(self.consumers.range(..=self.last_served));
         let takers = in_turn.filter(|(id, consumer)| consumer.can_take() && is_free(**id));
@@ -66,9 +71,15 @@ impl Turns<'_> {
         });
         // Of equals the newest, which may have replaced the one that crashed.
         let best = able.rev().min_by_key(|(id, consumer)| {
-            (consumer.conduct == Conduct::Silent, self.tracker.held_by(**id), !consumer.can_take())
+            let may_hang = consumer.conduct == Conduct::Silent || self.tracker.unanswered_by(**id).is_some();
+            (may_hang, self.tracker.held_by(**id), !consumer.can_take())
         });
         best.map(|(id, _)| *id)
+    }
+
+    fn owes_answer(&self, id: ConsumerId, position: Position) -> bool {
+        let is_unanswered = self.tracker.unanswered_by(id).is_some_and(|events| events.contains(&position));
+        is_unanswered && self.consumers[&id].is_worker
     }
 
     fn hangs(&self, consumer: &Consumer) -> bool {
@@ -116,6 +127,7 @@ mod tests {
             tags: Arc::new(DeliveryTags::new([[0; 16]; 2])),
             deliveries: deliveries.clone(),
             conduct,
+            is_worker: false,
             active_until_ms,
             leaves_at: None,
         });

@@ -167,6 +167,34 @@ async fn a_consumer_that_hangs_on_one_of_several_events_gets_none_parked() {
     assert_eq!(billing_now(&groups).await.parked, 0);
 }
 
+/// A worker woke up to copies of the event that had blocked it. It blocked again, and the event that it held by then was parked.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_worker_gets_no_copy_of_an_event_that_it_has_not_answered_and_no_other_is_parked_meanwhile() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ack_timeout_ms: 1_000, ..billing() })
+        .await;
+    save(&client, 0..2).await;
+    let mut waking = worker(&mut groups, 9).await;
+    let blocking = soon(&mut waking).await;
+    let innocent = soon(&mut waking).await;
+    let until_timeout =
+        async || wait_until("none is held", async || billing_now(&groups).await.in_flight == 0).await;
+    until_timeout().await;
+    let more_time = || settle_request::Verdict::Extend(v1::Extend {});
+
+    waking.say(consume_request::Item::Credit(1));
+    waking.settle(std::slice::from_ref(&innocent), more_time()).await.unwrap();
+    assert_eq!(number(&soon(&mut waking).await), 1);
+    until_timeout().await;
+    waking.ack(&innocent).await.unwrap();
+    let group = billing_now(&groups).await;
+    assert_eq!((group.parked, group.delivered), (0, 3));
+
+    waking.settle(&[blocking], more_time()).await.unwrap();
+    assert_eq!(number(&soon(&mut waking).await), 0);
+    wait_until("it is parked for its own timeout", async || billing_now(&groups).await.parked == 1).await;
+}
+
 /// The value timed out on the lost stream, and went to another worker while its handler ran.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopping_worker_keeps_its_value_if_only_it_has_noticed_the_end_of_its_stream() {

@@ -1,5 +1,7 @@
 //! Deliveries that end without a verdict. A crash or a hang hits all events of a consumer, so it parks none that had company (ADR 066).
 
+use std::collections::BTreeSet;
+
 use tidemark_state_machine::seeded;
 use tidemark_storage::Position;
 
@@ -40,6 +42,8 @@ impl DeliveryTracker {
         let open = self.open.get(&position)?;
         let attempt = open.attempts + 1;
         let blames_all = seeded!(CrashBlamesAll);
+        // A tag that was carried over may never have reached its worker.
+        let may_hang = loss == Loss::Timeout && !open.is_carried_over && !blames_all;
         let is_excused = open.had_company && self.is_at_last_attempt(position) && !blames_all;
         self.change(position, |open| {
             open.is_suspect |= (is_excused || loss != Loss::Timeout) && !blames_all;
@@ -59,22 +63,37 @@ impl DeliveryTracker {
                 open.state = State::Settling { by: NOBODY };
             }
         });
-        if let Some(holder) = holder.filter(|_| loss == Loss::Timeout && !blames_all) {
-            let unanswered = self.unanswered.entry(holder).or_default();
-            // Of two events, at least one is another for each event.
-            unanswered.extend((unanswered.len() < 2).then_some(position));
+        if let Some(holder) = holder.filter(|_| may_hang) {
+            self.unanswered.entry(holder).or_default().insert(position);
         }
         (!is_excused).then_some(attempt)
     }
 
-    /// Notes that `consumer` has spoken or has left, so none of its earlier events makes it hang.
+    /// Notes that none of the events that have timed out at `consumer` makes it hang.
     pub(in crate::consumer_groups) fn forget_unanswered(&mut self, consumer: ConsumerId) {
         self.unanswered.remove(&consumer);
     }
 
-    /// Whether `consumer` has said nothing since an event other than the one at `position` timed out there.
+    /// Notes that `consumer` has said something of the event at `position`, so it does not hang on that one.
+    pub(in crate::consumer_groups) fn note_answer(&mut self, consumer: ConsumerId, position: Position) {
+        let Some(events) = self.unanswered.get_mut(&consumer) else { return };
+        events.remove(&position);
+        if events.is_empty() {
+            self.forget_unanswered(consumer);
+        }
+    }
+
+    /// The events that have timed out at `consumer`, and with which it may still be busy. Nothing if there are none.
+    pub(in crate::consumer_groups) fn unanswered_by(
+        &self,
+        consumer: ConsumerId,
+    ) -> Option<&BTreeSet<Position>> {
+        self.unanswered.get(&consumer)
+    }
+
+    /// Whether `consumer` may hang on an event other than the one at `position`.
     pub(super) fn may_hang_on_another(&self, consumer: ConsumerId, position: Position) -> bool {
-        self.unanswered.get(&consumer).is_some_and(|events| events.iter().any(|other| *other != position))
+        self.unanswered_by(consumer).is_some_and(|events| events.iter().any(|other| *other != position))
     }
 
     /// A worker has come back, so the events that it had lost have not crashed it.

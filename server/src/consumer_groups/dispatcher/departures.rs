@@ -36,6 +36,7 @@ impl Dispatcher {
             if self.consumers.get(&earlier).is_none_or(|consumer| consumer.conduct != Conduct::Leaving) {
                 self.consumers.remove(&earlier);
                 self.origins.remove(&earlier);
+                self.tracker.forget_unanswered(earlier);
                 self.pass_on(earlier, id);
             }
         }
@@ -117,6 +118,16 @@ impl Dispatcher {
             } else {
                 self.lose(position, Loss::Crash(None), Some(0), DISCONNECTED);
             }
+        }
+    }
+
+    /// Notes that a consumer has spoken, of `deliveries` or of none. A worker speaks of each delivery sooner or later, and may hang on
+    /// the others until then. Any other consumer may ignore an event on purpose, so every word shows that it is sound.
+    pub(super) fn note_answers(&mut self, id: ConsumerId, deliveries: &[(Position, u32)]) {
+        if self.consumers.get(&id).is_some_and(|consumer| consumer.is_worker) {
+            deliveries.iter().for_each(|(position, _)| self.tracker.note_answer(id, *position));
+        } else {
+            self.tracker.forget_unanswered(id);
         }
     }
 
