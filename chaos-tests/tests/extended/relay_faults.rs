@@ -36,6 +36,18 @@ async fn save(client: &Client, numbers: std::ops::Range<u64>) -> Vec<Expected> {
     saved
 }
 
+/// Waits until the threads of a dropped node have unlocked its directory.
+async fn start_when_unlocked(config: &Config) -> Node {
+    let began = tokio::time::Instant::now();
+    loop {
+        match Node::start(config.clone()).await {
+            Ok(node) => return node,
+            Err(error) => assert!(began.elapsed() < PATIENCE, "{error}"),
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
 /// Publishes, restarts the node before a checkpoint is stored, publishes more, and judges the stream.
 async fn problems_after_a_restart() -> Vec<String> {
     let directory = tempfile::tempdir().expect("a temporary directory");
@@ -52,7 +64,7 @@ async fn problems_after_a_restart() -> Vec<String> {
     config.nats.mode = RelayMode::Event;
     let mut expected = Vec::new();
     for round in 0..2 {
-        let node = Node::start(config.clone()).await.expect("it starts");
+        let node = start_when_unlocked(&config).await;
         let client =
             Client::connect(Options::new([node.client_address().to_string()])).await.expect("it answers");
         let definition = v1::BoundaryDefinition { name: "orders".to_owned(), ..Default::default() };
@@ -63,7 +75,8 @@ async fn problems_after_a_restart() -> Vec<String> {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         drop(client);
-        node.shutdown().await;
+        // As in a crash: a shutdown would store a last checkpoint.
+        drop(node);
     }
     judge::problems(&expected, &nats.messages(STREAM).await.expect("the stream can be read"))
 }

@@ -47,6 +47,19 @@ impl NatsServer {
         server
     }
 
+    /// Starts a cluster of two, which is the smallest that has JetStream.
+    pub async fn pair(program: &Path) -> [Self; 2] {
+        let ports = [(); 2].map(|()| ReservedPort::new().expect("a port is free"));
+        let configs = [(0, 1), (1, 0)].map(|(own, other)| {
+            let routes = format!("routes: [\"nats://127.0.0.1:{}\"]", ports[other]);
+            format!(
+                "server_name: s{own}\ncluster {{ name: pair, listen: \"127.0.0.1:{}\", {routes} }}",
+                ports[own]
+            )
+        });
+        tokio::join!(Self::with_config(program, &configs[0]), Self::with_config(program, &configs[1])).into()
+    }
+
     /// Where it listens.
     pub fn url(&self) -> String {
         format!("nats://127.0.0.1:{}", self.port)

@@ -1,6 +1,7 @@
 //! Relays to real NATS servers: hints and events, on one node at a time, through restarts of either side.
 
 mod edges;
+mod intruders;
 mod recovery;
 
 use std::{path::Path, time::Duration};
@@ -276,48 +277,6 @@ async fn a_message_of_somebody_else_in_the_stream_is_told_of() {
             })
         })
         .await;
-    })
-    .await;
-}
-
-/// In a cluster of NATS, a foreign message can take the place of an event. After a restart, the relay went on as if nothing was lost.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_foreign_message_among_the_last_ones_is_found_after_a_restart_too() {
-    each_server(async |program| {
-        let server = NatsServer::start(program).await;
-        let mut cluster = cluster(1, &server, RelayMode::Event, |_| {}).await;
-        let client = cluster.client(0).await;
-        create(&client, boundary("orders")).await;
-        save(&client, 0..2).await;
-        wait_for_events(&server, 2).await;
-        let context = jetstream::new(server.client().await);
-        let subject = "tidemark.orders.events.Other";
-        context.publish(subject, "{}".into()).await.unwrap().await.unwrap();
-        save(&client, 2..4).await;
-        let has_stopped = async |client: &Client, why: &str| {
-            relay(client).await.is_some_and(|(_, status)| {
-                status.state() == v1::RelayState::Stopped && status.last_error.contains(why)
-            })
-        };
-        wait_until("the relay has stopped", async || has_stopped(&client, "message 3 ").await).await;
-
-        // The message of the last event follows, as if it had been in flight.
-        let last = client.get_events(everything("orders")).await.unwrap().events[3].position.unwrap();
-        let stream = context.get_stream(STREAM).await.unwrap();
-        let earlier = stream.get_raw_message(2).await.unwrap().headers;
-        let incarnation = earlier.get("Tidemark-Position").unwrap().as_str().split('/').next().unwrap();
-        let position = format!("{incarnation}/{}/{}", last.commit_position, last.prepare_position);
-        let mut headers = async_nats::HeaderMap::new();
-        headers.insert("Tidemark-Position", position.as_str());
-        for name in ["Tidemark-Cluster", "Tidemark-Epoch"] {
-            headers.insert(name, earlier.get(name).unwrap().clone());
-        }
-        cluster.stop_node(0).await;
-        context.publish_with_headers(subject, headers, "{}".into()).await.unwrap().await.unwrap();
-
-        cluster.start_node(0).await;
-        let client = cluster.client(0).await;
-        wait_until("the relay stops again", async || has_stopped(&client, "message 3 ").await).await;
     })
     .await;
 }

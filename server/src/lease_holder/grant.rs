@@ -2,6 +2,8 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
+use futures::future::{BoxFuture, FutureExt, OptionFuture, Shared};
+use parking_lot::Mutex;
 use tidemark_raft::environment::Clock;
 use tidemark_state_machine::{Fence, LeaseName, seeded};
 use tidemark_storage::EventId;
@@ -18,6 +20,7 @@ struct Inner {
     clock: Arc<dyn Clock>,
     /// By the clock's boot time; nothing: it is over for good.
     believed_until: watch::Sender<Option<Duration>>,
+    last_write: Mutex<Option<Shared<BoxFuture<'static, ()>>>>,
 }
 
 impl fmt::Debug for HeldLease {
@@ -42,7 +45,7 @@ pub(super) fn now(clock: &dyn Clock) -> Duration {
 impl HeldLease {
     pub(super) fn new(fence: Fence, clock: Arc<dyn Clock>, believed_until: Duration) -> Self {
         let believed_until = watch::Sender::new(Some(believed_until));
-        Self { inner: Arc::new(Inner { fence, clock, believed_until }) }
+        Self { inner: Arc::new(Inner { fence, clock, believed_until, last_write: Mutex::default() }) }
     }
 
     /// The lease.
@@ -81,6 +84,18 @@ impl HeldLease {
                 _ = believed_until.changed() => {}
             }
         }
+    }
+
+    /// Has `write` run when the lease is given back: after the duty has ended, and while its fence is still accepted.
+    /// It must not hold a clone of this lease, which would then never be freed.
+    pub(crate) fn before_release(&self, write: BoxFuture<'static, ()>) {
+        *self.inner.last_write.lock() = Some(write.shared());
+    }
+
+    /// Runs that write once. Each caller waits for it, because a stopping node and the duty's own task both give the lease back.
+    pub(super) async fn finish_last_write(&self) {
+        let last_write = self.inner.last_write.lock().clone();
+        OptionFuture::from(last_write).await;
     }
 
     /// Extends the grant to `until` after a successful renewal. `until` counts from when the renewal was sent.

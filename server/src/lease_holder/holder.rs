@@ -196,6 +196,7 @@ impl LeaseHolder {
                 all.remove(held.name());
             }
         }
+        let _ = tokio::time::timeout_at(self.patience(), held.finish_last_write()).await;
         self.end_grant(inner.holder, held.fence()).await;
     }
 

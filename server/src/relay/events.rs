@@ -16,16 +16,13 @@ use async_nats::jetstream::{
 use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemark_proto::v1::{self, catch_up_subscribe_to_events_response::Item};
-use tidemark_state_machine::{
-    Boundary, PositionReader, PositionRejection,
-    command::{PositionAction, PositionCommit},
-    seeded,
-};
+use tidemark_state_machine::{Boundary, seeded};
 use tidemark_storage::Position;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     BACKOFF_MAX, BACKOFF_MIN, Shared, Stop,
+    checkpoint::Checkpoint,
     message::{self, End, Messages},
     owner::Owner,
     requests::{is_clustered, leader_of},
@@ -43,9 +40,6 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Before that, after this long, the relay asks whether the stream has a leader that could still send it.
 const ACK_PATIENCE: Duration = Duration::from_secs(2);
 
-/// A checkpoint is stored this often while there is something to store.
-const CHECKPOINT_EVERY: Duration = Duration::from_secs(1);
-
 /// A relay publishes for at most this long without checking that the stream is still its cluster's.
 const OWNER_CHECK_EVERY: Duration = Duration::from_secs(1);
 
@@ -57,6 +51,9 @@ pub(super) async fn run(shared: Arc<Shared>, boundary: Arc<Boundary>, held: Held
     let name = boundary.definition.name.clone();
     let shown = shared.states.show(&name, held.epoch().get(), RelayMode::Event);
     let reached = watch::Sender::new(Position::START);
+    let checkpoint =
+        Arc::new(Checkpoint::new(shared.api.clone(), &boundary, held.fence(), reached.subscribe()));
+    held.before_release(Box::pin(Arc::clone(&checkpoint).store_last()));
     let relay = EventRelay {
         shared,
         boundary,
@@ -67,7 +64,7 @@ pub(super) async fn run(shared: Arc<Shared>, boundary: Arc<Boundary>, held: Held
         end: Mutex::default(),
         contested_until: Mutex::default(),
     };
-    tokio::join!(relay.publish_all(), relay.keep_checkpoint());
+    tokio::join!(relay.publish_all(), checkpoint.keep());
 }
 
 pub(super) struct EventRelay {
@@ -356,39 +353,6 @@ impl EventRelay {
         *self.end.lock() = Some(end);
         self.reached.send_replace(end.position);
         self.shown.reached(end.position);
-    }
-
-    /// Stores now and then how far the stream is.
-    async fn keep_checkpoint(&self) {
-        let mut reached = self.reached.subscribe();
-        loop {
-            // The sender is in `self`.
-            let _ = reached.changed().await;
-            tokio::time::sleep(CHECKPOINT_EVERY).await;
-            let position = *reached.borrow_and_update();
-            let Ok(api) = self.api() else { return };
-            let commit = PositionCommit {
-                boundary: self.boundary.hash(),
-                incarnation: self.boundary.incarnation,
-                reader: PositionReader::Relay,
-                position,
-                fence: Some(self.held.fence()),
-                action: PositionAction::Advance,
-                health: Default::default(),
-            };
-            match api.subscriptions().commit(commit, api.deadline(None)).await {
-                Ok(Ok(_)) => {}
-                Ok(Err(PositionRejection::LeaseLost | PositionRejection::BoundaryGone)) => return,
-                Ok(Err(_)) => {
-                    tracing::error!(%position, "a relay has published what has not happened");
-                }
-                Err(error) => {
-                    tracing::debug!(boundary = self.name(), %error, "a checkpoint was not stored");
-                    // It is stored with the next one, or again.
-                    reached.mark_changed();
-                }
-            }
-        }
     }
 }
 

@@ -6,6 +6,7 @@
 //! In mode `event` every message names the place in the stream that it is for, so what an old holder still sends is refused,
 //! or is exactly the event that the stream lacked next.
 
+mod checkpoint;
 mod connection;
 mod events;
 mod hints;
