@@ -7,7 +7,7 @@ use tidemark_proto::record::StoredEvent;
 use tidemark_storage::{Snapshot, tables};
 
 use super::{
-    Field, PlanError, Request, Selection,
+    Field, PlanError, Request, Selection, covers,
     plan::{event_of, visit},
     report::{LISTED_MAX, shortened},
     scope::Scope,
@@ -34,11 +34,13 @@ pub const KEPT_CONDITION: &str = "condition on";
 pub(super) struct Kept {
     removed: AhoCorasick,
     pub(super) places: BTreeSet<(&'static str, String)>,
+    /// Sentences about names that stay, and differ from an erased one only in case. Some decoders read them as that field.
+    pub(super) other_cases: BTreeSet<String>,
 }
 
 impl Kept {
     pub(super) fn new(removed: AhoCorasick) -> Self {
-        Self { removed, places: BTreeSet::new() }
+        Self { removed, places: BTreeSet::new(), other_cases: BTreeSet::new() }
     }
 
     pub(super) fn add(&mut self, kind: &'static str, name: &str) {
@@ -106,10 +108,27 @@ impl Kept {
             let Some(Event { mut stored, .. }) = event_of(view, boundary, target)? else { continue };
             self.search("type", &stored.event_type, &stored.event_type);
             self.search("trace state of", &stored.event_type, &String::from_utf8_lossy(&stored.trace));
-            scope.selection(&stored.event_type).erase(&mut stored, &mut |_, _| {});
-            visit_texts(stored, |name, text| self.search("field", name, text));
+            let selection = scope.selection(&stored.event_type);
+            selection.erase(&mut stored, &mut |_, _| {});
+            Selection::visit_all(stored, &mut |name, leaf, value| {
+                visit_leaf(leaf, value, |text| self.search("field", name, text));
+                selection.fields.iter().for_each(|field| self.compare_case(&field.name, leaf));
+            });
         }
         Ok(())
+    }
+
+    fn compare_case(&mut self, erased: &str, kept: &str) {
+        let Some(start) = kept.get(..erased.len()) else { return };
+        let is_other_name = start != erased && covers(start, kept);
+        if is_other_name
+            && self.other_cases.len() < LISTED_MAX
+            && start.to_lowercase() == erased.to_lowercase()
+        {
+            self.other_cases.insert(format!(
+                "matching events keep {start:?}, which differs from {erased:?} only in case: add it to the fields if it is the same one"
+            ));
+        }
     }
 
     pub(super) fn search_names(&mut self, view: &dyn Snapshot, boundary: &Boundary) -> Result<(), Fault> {
@@ -187,12 +206,15 @@ impl Kept {
 
 /// Visits keys, strings and numbers, each with the name at the root.
 fn visit_texts(event: StoredEvent, mut visit: impl FnMut(&str, &str)) {
-    Selection::visit_all(event, &mut |name, leaf, value| {
-        visit(name, shortened(leaf));
-        if let Value::Text(text) | Value::Number(text) = value {
-            visit(name, &text);
-        }
-    });
+    Selection::visit_all(event, &mut |name, leaf, value| visit_leaf(leaf, value, |text| visit(name, text)));
+}
+
+/// Visits the full name of a value, and the value if it is a string or a number.
+fn visit_leaf(leaf: &str, value: Value<'_>, mut visit: impl FnMut(&str)) {
+    visit(shortened(leaf));
+    if let Value::Text(text) | Value::Number(text) = value {
+        visit(&text);
+    }
 }
 
 fn is_word(text: &str, start: usize, end: usize) -> bool {

@@ -220,6 +220,7 @@ impl Planner {
                 kept.search_other_events(view, boundary, &matches, budget)?;
             }
             report.kept = kept.places;
+            report.ambiguous.extend(kept.other_cases);
         }
         targets.keys().for_each(|target| report.counts.add(target));
         report.removed = report.removed.into_iter().take(LISTED_MAX).collect();

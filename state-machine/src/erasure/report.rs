@@ -32,7 +32,7 @@ pub struct Report {
     pub removed_from: BTreeSet<(String, String)>,
     /// The names that renames have added, in words.
     pub other_names: Vec<String>,
-    /// Sentences about the renames that it cannot follow.
+    /// Sentences about the renames that it cannot follow, and about names that differ from an erased one only in case.
     pub ambiguous: Vec<String>,
     /// Removed names that are in use and not released, each with one of its users.
     pub in_use: BTreeMap<String, String>,

@@ -146,6 +146,20 @@ async fn an_erasure_covers_all_names_of_a_type_also_in_a_copy_from_before_the_re
     }
 }
 
+/// Go reads `Town` into the field `town`, so the erasure silently left a value that its application still showed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erasure_warns_of_a_kept_name_that_differs_only_in_case() {
+    let (shell, _server) = Shell::with_server().await;
+    let events =
+        "tidemark put b Moved ref=o-7 town=Leeds; tidemark put b Moved ref=o-7 Town=York Township=North";
+    shell.ok(&format!("tidemark boundary create b; {events}")).await;
+    let preview = shell.ok("tidemark erase b ref=o-7 --fields town").await;
+    assert!(preview.contains(r#"keep "Town", which differs from "town" only in case"#), "{preview}");
+    assert_eq!(preview.matches("only in case").count(), 1, "{preview}");
+    let both = shell.ok("tidemark erase b ref=o-7 --fields town,Town").await;
+    assert!(!both.contains("only in case"), "{both}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rename_excuses_no_loss_in_a_queue_and_no_name_in_use() {
     let (shell, _server) = Shell::with_server().await;
