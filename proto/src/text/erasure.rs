@@ -2,7 +2,7 @@
 
 use super::figures::counted;
 use crate::{
-    query_text::parse_field,
+    query_text::{parse_field, parse_query},
     v1::{Erasure, ErasureReport, ErasureState},
 };
 
@@ -37,18 +37,16 @@ pub fn misses(fields: &[String], report: &ErasureReport) -> Vec<String> {
             if fields.is_empty() { String::new() } else { format!(": none has {}", fields.join(", ")) };
         return vec![format!("found nothing to remove in {events}{names}")];
     }
-    let is_unseen = |field: &&String| {
-        let Some(name) = name_in(field) else { return false };
-        let is_below = |inner: &str, outer: &str| {
-            inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
-        };
-        // The report has quotes around the same names as a query.
-        let mut removed = report
-            .removed
-            .iter()
-            .map(|removed| name_in(&removed.name).unwrap_or_else(|| removed.name.clone()));
-        !removed.any(|removed| is_below(&removed, &name) || is_below(&name, &removed))
+    // The report has quotes around the same names as a query.
+    let name_in = |text: &str| name_and_prefix(text.trim()).map(|(name, _)| name);
+    let removed = Vec::from_iter(report.removed.iter().filter_map(|removed| name_in(&removed.name)));
+    let is_below = |inner: &str, outer: &str| {
+        inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
+    let is_seen =
+        |name: &str| removed.iter().any(|removed| is_below(removed, name) || is_below(name, removed));
+    let is_part = |field: &str| field.trim_start().starts_with('@');
+    let is_unseen = |field: &&String| !is_part(field) && name_in(field).is_some_and(|name| !is_seen(&name));
     let under = if report.other_names.is_empty() { "" } else { " under this name" };
     fields
         .iter()
@@ -57,14 +55,17 @@ pub fn misses(fields: &[String], report: &ErasureReport) -> Vec<String> {
         .collect()
 }
 
-/// The name in an entry of an erasure's fields, without its quotes and its `^=PREFIX`. Nothing for a part such as `@metadata`.
-fn name_in(field: &str) -> Option<String> {
-    let name = field.split_once("^=").map_or(field, |(name, _)| name).trim();
-    if name.starts_with(['"', '\'']) {
-        return parse_field(name).ok().map(|(name, _)| name);
+/// Reads `NAME` or `NAME^=PREFIX` among the fields of an erasure. Nothing for any other text, such as `@metadata`.
+pub fn name_and_prefix(text: &str) -> Option<(String, Option<String>)> {
+    if let Ok((name, None)) = parse_field(text) {
+        return Some((name, None));
     }
-    let is_plain = name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
-    is_plain.then(|| name.to_owned())
+    let query = parse_query(text).or_else(|_| parse_query(&format!("{text} exists"))).ok()?;
+    match Vec::from_iter(query.criteria.iter().flat_map(|criterion| &criterion.tags))[..] {
+        [tag] if tag.operator == "prefix" => Some((tag.name().to_owned(), Some(tag.value.clone()))),
+        [tag] if tag.operator == "exists" => Some((tag.name().to_owned(), None)),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

@@ -1,10 +1,6 @@
 //! Checks the request for an erasure.
 
-use tidemark_proto::{
-    ApiError,
-    query_text::{parse_field, parse_query},
-    v1,
-};
+use tidemark_proto::{ApiError, text::erasure::name_and_prefix, v1};
 use tidemark_state_machine::{
     erasure::{DATA, Field, ID, METADATA, Request, Selection, time_of},
     query::{Query, fields::STORE_PREFIX},
@@ -72,19 +68,10 @@ fn fields(list: &'static str, texts: &[String], query: &Query) -> Result<Vec<Fie
 
 fn field(text: &str) -> Result<Field, &'static str> {
     const FORMS: &str = "write a name as in queries, NAME^=PREFIX, @id, @metadata or @data";
-    let (name, prefix) = match (text, parse_field(text)) {
-        ("@metadata", _) => return Ok(Field { name: METADATA.to_owned(), prefix: None }),
-        ("@data", _) => return Ok(Field { name: DATA.to_owned(), prefix: None }),
-        (_, Ok((name, None))) => (name, None),
-        _ => {
-            let query =
-                parse_query(text).or_else(|_| parse_query(&format!("{text} exists"))).map_err(|_| FORMS)?;
-            match Vec::from_iter(query.criteria.iter().flat_map(|criterion| &criterion.tags))[..] {
-                [tag] if tag.operator == "prefix" => (tag.name().to_owned(), Some(tag.value.clone())),
-                [tag] if tag.operator == "exists" => (tag.name().to_owned(), None),
-                _ => return Err(FORMS),
-            }
-        }
+    let (name, prefix) = match text {
+        "@metadata" => return Ok(Field { name: METADATA.to_owned(), prefix: None }),
+        "@data" => return Ok(Field { name: DATA.to_owned(), prefix: None }),
+        _ => name_and_prefix(text).ok_or(FORMS)?,
     };
     if name.starts_with(STORE_PREFIX) && (name != ID || prefix.is_some()) {
         return Err("position, type, times and write id always stay, and @id is removed only as a whole");
