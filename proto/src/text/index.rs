@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use crate::{
-    query_text::{QueryTextError, parse_field, query_text},
+    query_text::{QueryTextError, name_text, parse_field, query_text},
     v1::{ConditionCombinator, Criterion, IndexDefinition, IndexField, IndexValueType},
 };
 
@@ -64,10 +64,16 @@ pub fn type_name(value_type: IndexValueType) -> &'static str {
 /// The fields of an index, with commas between them.
 pub fn fields_text(definition: &IndexDefinition) -> String {
     let field = |field: &IndexField| match type_name(field.value_type()) {
-        "any" => field.json_key.clone(),
-        name => format!("{}:{name}", field.json_key),
+        "any" => key_text(&field.json_key),
+        name => format!("{}:{name}", key_text(&field.json_key)),
     };
     definition.fields.iter().map(field).collect::<Vec<_>>().join(", ")
+}
+
+/// A name as [`FieldText`] reads it, for which a colon needs quotes too.
+fn key_text(key: &str) -> String {
+    let text = name_text(key);
+    if text.contains(':') && !text.starts_with('"') { format!("\"{text}\"") } else { text }
 }
 
 /// The query that selects the events of an index; empty if it has all.
@@ -91,6 +97,15 @@ mod tests {
     fn field(text: &str) -> (String, IndexValueType) {
         let FieldText { key, value_type } = text.parse().unwrap();
         (key, value_type)
+    }
+
+    #[test]
+    fn a_field_is_printed_as_it_is_written() {
+        for text in ["sku", "@id", "\"a:b\":text", "\"a b\""] {
+            let (json_key, value_type) = field(text);
+            let fields = vec![IndexField { json_key, value_type: value_type.into() }];
+            assert_eq!(fields_text(&IndexDefinition { fields, ..Default::default() }), text);
+        }
     }
 
     #[test]
