@@ -6,10 +6,7 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use xxhash_rust::xxh64::xxh64;
 
 use super::report::shortened;
-use crate::{
-    index::moment::milliseconds,
-    query::{Comparison, Decimal, Tag, Value},
-};
+use crate::query::{Comparison, Decimal, Tag, Value, date::milliseconds};
 
 /// Shorter values occur in other strings by chance, and longer ones are hardly copied whole.
 const SEARCHED_LENGTHS: std::ops::RangeInclusive<usize> = 4..=256;

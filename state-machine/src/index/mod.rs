@@ -22,7 +22,7 @@ pub mod definition;
 pub mod encoding;
 pub(crate) mod entry;
 pub(crate) mod held;
-pub(crate) mod moment;
+mod moment;
 pub mod orphans;
 pub(crate) mod plan;
 pub(crate) mod progress;

@@ -19,7 +19,7 @@
 //! numbers of any size.
 
 mod canonical;
-mod date;
+pub(crate) mod date;
 pub mod decimal;
 pub mod fields;
 pub mod matcher;
