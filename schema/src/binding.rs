@@ -10,7 +10,7 @@ use crate::{
     json::{Json, find},
     misfit::{Misfit, Step},
     model::{Id, Keyword, ROOT, Schema, Types},
-    validate::{Outcome, below, violated},
+    validate::{Outcome, below, size_fits, violated},
 };
 
 /// Why the readers of `binding` could not decode `data`, which fits `fitted`.
@@ -174,7 +174,7 @@ impl<'a> Reader<'a, '_> {
     /// A `minItems` or `maxItems` that an array violates, as for a tuple of another length. In a union of several arrays, it is unknown
     /// which one is meant.
     fn refusal_of_length(&self, keywords: &[&'a Keyword], value: &Json<'_>) -> Option<&'a Keyword> {
-        let Json::Array(items) = value else { return None };
+        let Json::Array(_) = value else { return None };
         let is_array = |keyword: &Keyword| matches!(keyword, Keyword::Type(types) if types.has(Types::ARRAY));
         let declared = keywords.iter().filter(|keyword| is_array(keyword)).count();
         let forms = keywords.iter().filter(|keyword| matches!(keyword, Keyword::StoredAs(_)));
@@ -183,7 +183,7 @@ impl<'a> Reader<'a, '_> {
             return None;
         }
         let is_violated = |keyword: &&Keyword| match keyword {
-            Keyword::Size(limit, size) => limit.of == Types::ARRAY && !(limit.allows)(items.len().cmp(size)),
+            Keyword::Size(limit, size) => !size_fits(limit, *size, value),
             _ => false,
         };
         keywords.iter().flat_map(|keyword| self.with_stored_form(keyword)).find(is_violated)

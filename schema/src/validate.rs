@@ -6,7 +6,7 @@ use crate::{
     budget::{Budget, OverBudget},
     json::{Json, Member, find},
     misfit::{Misfit, Rule, Step},
-    model::{Format, Id, Keyword, Properties, ROOT, Schema, Types},
+    model::{Format, Id, Keyword, Limit, Properties, ROOT, Schema, Types},
 };
 
 /// Nothing: it fits.
@@ -268,9 +268,7 @@ fn assertion_holds(keyword: &Keyword, value: &Json<'_>, budget: &mut Budget) -> 
             budget.spend(32 + number.0.len() / 2)?;
             number.decimal().is_multiple_of(&divisor.decimal()) == Some(true)
         }
-        (Keyword::Size(limit, _), _) if limit.of != Types::of(value) => true,
-        (Keyword::Size(limit, size), Json::String(text)) => (limit.allows)(text.chars().count().cmp(size)),
-        (Keyword::Size(limit, size), _) => (limit.allows)(children(value).cmp(size)),
+        (Keyword::Size(limit, size), _) => size_fits(limit, *size, value),
         (Keyword::Pattern(pattern), Json::String(text)) => pattern.matches(text, budget)?,
         (Keyword::Format(Format::Integer), Json::Number(number)) => {
             !number.0.contains(['.', 'e', 'E']) && number.0 != "-0"
@@ -297,6 +295,15 @@ fn is_stored_time(text: &str) -> bool {
     bytes.len() == 30
         && matches!((bytes[10], bytes[17], bytes[29]), (b'T', b'0'..=b'5', b'Z'))
         && OffsetDateTime::parse(text, &Rfc3339).is_ok_and(|time| time.year() > 0)
+}
+
+/// Whether `value` keeps a limit on its characters, items or properties. A limit for another type does not apply.
+pub(crate) fn size_fits(limit: &Limit, size: usize, value: &Json<'_>) -> bool {
+    match value {
+        _ if limit.of != Types::of(value) => true,
+        Json::String(text) => (limit.allows)(text.chars().count().cmp(&size)),
+        _ => (limit.allows)(children(value).cmp(&size)),
+    }
 }
 
 fn children(value: &Json<'_>) -> usize {
