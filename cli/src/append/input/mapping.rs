@@ -173,7 +173,7 @@ impl<'a> Objects<'a> {
     /// Advises `--list` at the end of an input whose only object has a list of objects. Among many objects, a list is ordinary data.
     pub fn warn_of_lone_envelope(&self) {
         if self.events == 1 && !self.first_list_advice.is_empty() {
-            self.input.warn(format!("the whole object becomes one event{}", self.first_list_advice));
+            warn_of_one_event(self.input, &self.first_list_advice);
         }
     }
 
@@ -219,10 +219,14 @@ fn merged(mut rest: Members<'_>) -> Members<'_> {
 fn warn_of_envelope(input: &Input, object: &Members<'_>) {
     let list = list_advice(object);
     if object.0.len() == 1 && !list.is_empty() {
-        input.warn(format!("the whole object becomes one event{list}"));
+        warn_of_one_event(input, &list);
     } else if object.get("data").is_some_and(|json| json.starts_with('{')) {
         input.warn("the whole object becomes data: to take only its field \"data\", give --data-column data");
     }
+}
+
+fn warn_of_one_event(input: &Input, list_advice: &str) {
+    input.warn(format!("the whole object becomes one event{list_advice}"));
 }
 
 /// Says how to import an object that has no known format.

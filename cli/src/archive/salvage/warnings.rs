@@ -65,14 +65,7 @@ async fn of_boundary(successor: &Client, salvage: &Salvage<'_>) -> Result<(), Cl
 /// Returns the successor's erasures, as far as they can be listed.
 async fn of_erasures(successor: &Client, salvage: &Salvage<'_>) -> Result<Vec<Erasure>, CliError> {
     let advice = "so these lines may have erased values. Remove them, or begin a new erasure after the append, because a replay spares them";
-    let erasures = match successor.list_erasures(&salvage.boundary).await {
-        Ok(erasures) => erasures,
-        Err(Error::Api(ApiError::PermissionDenied { .. })) => {
-            warn(format!("you may not list the erasures of the new cluster, {advice}"));
-            return Ok(Vec::new());
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let erasures = listed_erasures(successor, "new", &salvage.boundary, advice).await?;
     let point_ms = i128::from(salvage.point.clock_ms);
     let is_later =
         |erasure: &&Erasure| erasure.until.as_ref().is_none_or(|until| milliseconds(until) >= point_ms);
@@ -89,14 +82,7 @@ async fn of_erasures(successor: &Client, salvage: &Salvage<'_>) -> Result<Vec<Er
 /// Names the erasures that only the replaced cluster has. The recovery has undone them, and no salvaged line repeats them.
 async fn of_undone_erasures(successors: &[Erasure], salvage: &Salvage<'_>) -> Result<(), CliError> {
     let advice = "so the new cluster may still have the values: run `tidemark erase --replay FILE --yes` there, with the record of the erasures";
-    let erasures = match salvage.replaced.list_erasures(&salvage.boundary).await {
-        Ok(erasures) => erasures,
-        Err(Error::Api(ApiError::PermissionDenied { .. })) => {
-            warn(format!("you may not list the erasures of the replaced cluster, {advice}"));
-            return Ok(());
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let erasures = listed_erasures(&salvage.replaced, "replaced", &salvage.boundary, advice).await?;
     let is_undone = |erasure: &&Erasure| successors.iter().all(|known| known.id != erasure.id);
     let undone = erasures.iter().filter(is_undone).map(|erasure| &erasure.id).join(", ");
     if !undone.is_empty() {
@@ -106,4 +92,20 @@ async fn of_undone_erasures(successors: &[Erasure], salvage: &Salvage<'_>) -> Re
         ));
     }
     Ok(())
+}
+
+/// A user who may not list them gets `advice`, as if there were some. `role` names the cluster in that warning.
+async fn listed_erasures(
+    cluster: &Client,
+    role: &str,
+    boundary: &str,
+    advice: &str,
+) -> Result<Vec<Erasure>, CliError> {
+    match cluster.list_erasures(boundary).await {
+        Err(Error::Api(ApiError::PermissionDenied { .. })) => {
+            warn(format!("you may not list the erasures of the {role} cluster, {advice}"));
+            Ok(Vec::new())
+        }
+        listed => Ok(listed?),
+    }
 }
