@@ -40,7 +40,7 @@ def parse(words: list[str]) -> list[argparse.Namespace]:
     common.add_argument("--seconds", type=int, default=SECONDS_MIN, help="of each run, after one second of warm-up")
     common.add_argument("--directory", type=Path, help="on the disk to measure [default: the temporary directory]")
     common.add_argument("--write", action="store_true", help="replaces the table in the pages that show it")
-    common.add_argument("--build", help="how the binary was built, and from which commit, for the line below a table")
+    common.add_argument("--build", help="how the binary was built, for the line below a table")
     parser = argparse.ArgumentParser(description=__doc__, parents=[common], allow_abbrev=False)
     tables = parser.add_subparsers(required=True, dest="table", metavar="TABLE")
     tables.add_parser("all", help=f"{', '.join(ALL)}; implies --write")
@@ -68,13 +68,13 @@ def refusal(options: argparse.Namespace) -> str | None:
     if options.seconds < SECONDS_MIN:
         return f"the pages take only runs of at least {SECONDS_MIN} s: raise --seconds"
     if options.tidemark.resolve() != RELEASE and not options.build:
-        return f"say with --build how {options.tidemark} was built, and from which commit"
+        return f"say with --build how {options.tidemark} was built"
     return None if pages.showing(options.table) else f"no page shows {options.table}: leave out --write"
 
 
 def measure(options: argparse.Namespace) -> None:
     binary, printed, began = options.tidemark.resolve(), io.StringIO(), time.monotonic()
-    build = options.build or (pages.release_build() if binary == RELEASE else binary.name)
+    build = options.build or ("`make release`" if binary == RELEASE else binary.name)
     try:
         with (
             tempfile.TemporaryDirectory(prefix="tidemark-measure-", dir=options.directory) as directory,

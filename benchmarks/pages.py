@@ -4,7 +4,6 @@ import os
 import platform
 import re
 import shlex
-import subprocess
 from pathlib import Path
 
 from client_folders import ROOT
@@ -56,14 +55,6 @@ def headline(peers: str, large: str) -> str:
     rows = [[*(row[at] for at in columns), cell] for row, cell in zip([titles, rule, *stores], added, strict=True)]
     table = "".join(f"| {' | '.join(row)} |\n" for row in rows)
     return f"{table}\n{peers.splitlines()[-1]}\n{large.splitlines()[-1]}\n"
-
-
-def release_build() -> str:
-    def git(*words: str) -> str:
-        return subprocess.run(["git", *words], cwd=ROOT, capture_output=True, text=True, check=False).stdout.strip()
-
-    changed = " with local changes" if git("status", "--porcelain", "--", "*.rs", "*.toml", "Cargo.lock") else ""
-    return f"`make release` of commit {git('rev-parse', '--short=8', 'HEAD') or 'unknown'}{changed}"
 
 
 def date_line(build: str, engine: str, words: list[str]) -> str:
