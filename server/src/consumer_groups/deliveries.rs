@@ -302,7 +302,14 @@ impl DeliveryTracker {
         let had_company = self.add_company(consumer) || self.may_hang_on_another(consumer, position);
         let state = State::Held { by: consumer, until_ms };
         self.change(position, |open| {
-            *open = Open { state, had_company, is_extended: false, is_carried_over: false, ..*open }
+            *open = Open {
+                state,
+                had_company,
+                is_extended: false,
+                is_carried_over: false,
+                is_tag_unsent: false,
+                ..*open
+            }
         });
         self.open[&position].attempts + 1
     }

@@ -321,7 +321,9 @@ impl Dispatcher {
             }
             Message::Settle(id, claims) => {
                 self.heard(id, &claims.said);
-                self.note_answers(id, &claims.deliveries);
+                // A request for more time shows that the handlers still run.
+                let asks_for_time = matches!(claims.said, ConsumerVerdict::Extend);
+                self.note_answers(id, if asks_for_time { &[] } else { &claims.deliveries });
                 self.claim(id, claims);
             }
             Message::Search => {

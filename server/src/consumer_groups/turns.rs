@@ -4,7 +4,7 @@
 //! another one could handle. So while another consumer works, an event does not return to the consumer at which it has
 //! just timed out, and a consumer that hangs gets only one new event at a time, with which it can show that it is back.
 //!
-//! A worker never gets an event again before it has answered the delivery that has timed out. It would otherwise wake up to a queue of
+//! A worker never gets an event again before its verdict on the delivery that has timed out. It would otherwise wake up to a queue of
 //! copies, and hang on them while it holds other events.
 //!
 //! An event that may have crashed a consumer goes to one that has no other, and gets no other meanwhile.
@@ -32,9 +32,7 @@ impl Turns<'_> {
     pub(super) fn taker(&self, position: Position) -> Option<ConsumerId> {
         let examiner = self.examiner();
         if self.tracker.is_suspect(position) {
-            let can_take =
-                |id: &ConsumerId| self.consumers[id].can_take() && !self.owes_answer(*id, position);
-            return examiner.filter(can_take).filter(|id| self.tracker.is_clear_for(*id, position));
+            return examiner.filter(|id| self.can_examine(*id, position));
         }
         let is_kept_for_suspect = |id: ConsumerId| Some(id) == examiner || self.tracker.tries_suspect(id);
         let is_free = |id: ConsumerId| !is_kept_for_suspect(id) && !self.owes_answer(id, position);
@@ -75,6 +73,16 @@ impl Turns<'_> {
             (may_hang, self.tracker.held_by(**id), !consumer.can_take())
         });
         best.map(|(id, _)| *id)
+    }
+
+    /// Whether the examiner `id` can take the suspect at `position` now. A last attempt also waits for a worker's handlers that have
+    /// timed out. It would otherwise have company, and be repeated without end.
+    fn can_examine(&self, id: ConsumerId, position: Position) -> bool {
+        let consumer = &self.consumers[&id];
+        let has_late_handlers = consumer.is_worker && self.tracker.unanswered_by(id).is_some();
+        let must_wait = has_late_handlers && self.tracker.is_at_last_attempt(position);
+        let is_ready = consumer.can_take() && !self.owes_answer(id, position);
+        is_ready && !must_wait && self.tracker.is_clear_for(id, position)
     }
 
     fn owes_answer(&self, id: ConsumerId, position: Position) -> bool {

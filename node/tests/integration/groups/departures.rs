@@ -167,32 +167,62 @@ async fn a_consumer_that_hangs_on_one_of_several_events_gets_none_parked() {
     assert_eq!(billing_now(&groups).await.parked, 0);
 }
 
-/// A worker woke up to copies of the event that had blocked it. It blocked again, and the event that it held by then was parked.
+async fn until_timeouts(groups: &GroupsClient<Channel>) {
+    wait_until("none is held", async || billing_now(groups).await.in_flight == 0).await;
+}
+
+async fn say(worker: &mut Consumer, delivery: &v1::Delivery, verdict: settle_request::Verdict) {
+    worker.settle(std::slice::from_ref(delivery), verdict).await.unwrap();
+}
+
+const MORE_TIME: settle_request::Verdict = settle_request::Verdict::Extend(v1::Extend {});
+
+/// A worker woke up to copies of the events that had blocked it, and each excused the other again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_worker_gets_no_copy_of_an_event_that_it_has_not_answered_and_no_other_is_parked_meanwhile() {
+async fn a_last_attempt_waits_for_the_verdicts_on_all_events_that_have_timed_out_at_a_worker() {
     let (_cluster, client, mut groups) = one_node().await;
     create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ack_timeout_ms: 1_000, ..billing() })
         .await;
     save(&client, 0..2).await;
     let mut waking = worker(&mut groups, 9).await;
-    let blocking = soon(&mut waking).await;
-    let innocent = soon(&mut waking).await;
-    let until_timeout =
-        async || wait_until("none is held", async || billing_now(&groups).await.in_flight == 0).await;
-    until_timeout().await;
-    let more_time = || settle_request::Verdict::Extend(v1::Extend {});
+    let first = soon(&mut waking).await;
+    let second = soon(&mut waking).await;
+    until_timeouts(&groups).await;
 
-    waking.say(consume_request::Item::Credit(1));
-    waking.settle(std::slice::from_ref(&innocent), more_time()).await.unwrap();
-    assert_eq!(number(&soon(&mut waking).await), 1);
-    until_timeout().await;
-    waking.ack(&innocent).await.unwrap();
-    let group = billing_now(&groups).await;
-    assert_eq!((group.parked, group.delivered), (0, 3));
+    let failure = || settle_request::Verdict::Nack(v1::Nack::default());
+    say(&mut waking, &first, failure()).await;
+    say(&mut waking, &second, MORE_TIME).await;
+    let early = tokio::time::timeout(Duration::from_millis(300), waking.delivery()).await;
+    assert!(early.is_err(), "the second handler still runs");
 
-    waking.settle(&[blocking], more_time()).await.unwrap();
+    say(&mut waking, &second, failure()).await;
     assert_eq!(number(&soon(&mut waking).await), 0);
     wait_until("it is parked for its own timeout", async || billing_now(&groups).await.parked == 1).await;
+    assert_eq!(billing_now(&groups).await.delivered, 3);
+}
+
+/// A handler blocked its worker again after it had asked for more time, also over a new stream. The next event was parked for that.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_event_is_parked_for_a_timeout_while_an_earlier_handler_of_its_worker_runs_late() {
+    for reconnects in [false, true] {
+        let (_cluster, client, mut groups) = one_node().await;
+        create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ..by_customer(1_000) }).await;
+        save(&client, [0]).await;
+        let mut waking = worker(&mut groups, 9).await;
+        let mut blocking = soon(&mut waking).await;
+        if reconnects {
+            waking = worker(&mut groups, 9).await;
+            blocking = soon(&mut waking).await;
+        }
+        wait_until("it is parked", async || billing_now(&groups).await.parked == 1).await;
+        say(&mut waking, &blocking, MORE_TIME).await;
+
+        save(&client, [1]).await;
+        let innocent = soon(&mut waking).await;
+        until_timeouts(&groups).await;
+        assert_eq!(waking.ack(&innocent).await, Ok(SettleResult::Done), "reconnects: {reconnects}");
+        assert_eq!(billing_now(&groups).await.parked, 1);
+    }
 }
 
 /// The value timed out on the lost stream, and went to another worker while its handler ran.

@@ -42,8 +42,7 @@ impl DeliveryTracker {
         let open = self.open.get(&position)?;
         let attempt = open.attempts + 1;
         let blames_all = seeded!(CrashBlamesAll);
-        // A tag that was carried over may never have reached its worker.
-        let may_hang = loss == Loss::Timeout && !open.is_carried_over && !blames_all;
+        let may_hang = loss == Loss::Timeout && !open.is_tag_unsent && !blames_all;
         let is_excused = open.had_company && self.is_at_last_attempt(position) && !blames_all;
         self.change(position, |open| {
             open.is_suspect |= (is_excused || loss != Loss::Timeout) && !blames_all;
@@ -74,7 +73,7 @@ impl DeliveryTracker {
         self.unanswered.remove(&consumer);
     }
 
-    /// Notes that `consumer` has said something of the event at `position`, so it does not hang on that one.
+    /// Notes that `consumer` has given its verdict on the event at `position`, so that handler has ended.
     pub(in crate::consumer_groups) fn note_answer(&mut self, consumer: ConsumerId, position: Position) {
         let Some(events) = self.unanswered.get_mut(&consumer) else { return };
         events.remove(&position);
@@ -122,10 +121,16 @@ impl DeliveryTracker {
                 open.state = State::Held { by: to, until_ms };
                 open.had_company |= has_company;
                 open.is_carried_over = true;
+                open.is_tag_unsent = false;
                 passed.push((position, open.attempts + 1));
             });
         }
         passed
+    }
+
+    /// Notes that the new tag of the event at `position` could not be sent, so that nobody waits for an answer to it.
+    pub(in crate::consumer_groups) fn note_unsent_tag(&mut self, position: Position) {
+        self.change(position, |open| open.is_tag_unsent = true);
     }
 
     /// Notes that `consumer` gets another event, and returns whether it has one already.
@@ -172,7 +177,8 @@ impl DeliveryTracker {
         });
     }
 
-    fn is_at_last_attempt(&self, position: Position) -> bool {
+    /// Whether the event at `position` is parked if its next or its present delivery fails.
+    pub(in crate::consumer_groups) fn is_at_last_attempt(&self, position: Position) -> bool {
         self.open.get(&position).is_some_and(|open| open.attempts + 1 >= self.definition.max_attempts)
     }
 }

@@ -37,6 +37,8 @@ pub(super) struct Open {
     pub(super) is_extended: bool,
     /// Its latest delivery has outlasted its stream, and a later stream of the same worker holds it.
     pub(super) is_carried_over: bool,
+    /// That later stream was full, so its worker has no tag with which it could answer.
+    pub(super) is_tag_unsent: bool,
     /// A broken stream has ended an earlier delivery of it, and no attempt was counted.
     pub(super) was_cut_off: bool,
     /// It may have ended or hung a consumer, and is delivered alone until one gives a verdict on it.
@@ -59,6 +61,7 @@ impl Open {
             had_company: false,
             is_extended: false,
             is_carried_over: false,
+            is_tag_unsent: false,
             was_cut_off: false,
             is_suspect: false,
             lost_by: None,

@@ -86,15 +86,15 @@ impl Dispatcher {
     fn pass_on(&mut self, from: ConsumerId, to: ConsumerId) {
         let Some(consumer) = self.consumers.get(&to) else { return };
         let passed = self.tracker.pass_on(from, to, self.clock.now_ms());
-        let deliveries = Vec::from_iter(passed.into_iter().map(|(position, attempt)| v1::Delivery {
+        let deliveries = Vec::from_iter(passed.iter().map(|&(position, attempt)| v1::Delivery {
             event: Some(v1::Event { position: Some(position_to_message(position)), ..Default::default() }),
             delivery_tag: consumer.tags.tag(position),
             attempt,
             is_carried_over: true,
         }));
-        if !deliveries.is_empty() {
-            // If the worker reads nothing, its events time out.
-            let _ = consumer.deliveries.try_send(deliveries);
+        if !deliveries.is_empty() && consumer.deliveries.try_send(deliveries).is_err() {
+            // The worker reads nothing, so these events will time out.
+            passed.iter().for_each(|(position, _)| self.tracker.note_unsent_tag(*position));
         }
     }
 
@@ -121,8 +121,8 @@ impl Dispatcher {
         }
     }
 
-    /// Notes that a consumer has spoken, of `deliveries` or of none. A worker speaks of each delivery sooner or later, and may hang on
-    /// the others until then. Any other consumer may ignore an event on purpose, so every word shows that it is sound.
+    /// Notes that a consumer has spoken, with verdicts on `deliveries` or on none. A worker gives one whenever a handler ends, and may hang
+    /// on that event until then. Any other consumer may ignore an event on purpose, so every word shows that it is sound.
     pub(super) fn note_answers(&mut self, id: ConsumerId, deliveries: &[(Position, u32)]) {
         if self.consumers.get(&id).is_some_and(|consumer| consumer.is_worker) {
             deliveries.iter().for_each(|(position, _)| self.tracker.note_answer(id, *position));
