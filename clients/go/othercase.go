@@ -21,6 +21,7 @@ type otherCase struct {
 	// parent is the object that has the key.
 	parent map[string]any
 	// isOverruled is set if the object also has the field under its own name, or a value under a former one.
+	// It is never set within a type that has its own decoder, which may tell the two keys apart.
 	isOverruled bool
 }
 
@@ -32,7 +33,11 @@ func adviceForCase(key string) string {
 // otherCases returns the keys in another case at any depth of decoded JSON.
 func (s *shape) otherCases(value any) (found []otherCase) {
 	if s.plain != nil && !s.hasOwnEncoder {
-		return s.plain.otherCases(value)
+		found = s.plain.otherCases(value)
+		for i := range found {
+			found[i].isOverruled = false
+		}
+		return found
 	}
 	object, _ := value.(map[string]any)
 	switch s.kind {
@@ -91,6 +96,16 @@ func (s *shape) fieldOfKey(key string) (field *shapeField, isExact bool) {
 		}
 	}
 	return field, false
+}
+
+// fieldsInAnotherCase returns each field that the object has in another case, with that key as its name.
+func (s *shape) fieldsInAnotherCase(object map[string]any) (found []shapeField) {
+	for key := range object {
+		if field, isExact := s.fieldOfKey(key); field != nil && !isExact {
+			found = append(found, shapeField{name: key, shape: field.shape})
+		}
+	}
+	return found
 }
 
 func appendBelow(found []otherCase, name string, inner []otherCase) []otherCase {

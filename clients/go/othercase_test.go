@@ -109,3 +109,48 @@ func TestADeclaredFormerNameMendsConditionsAndErasuresOfAKeyInAnotherCase(t *tes
 		testkit.Equal(t, strings.Contains(string(event.Data), "ann"), false)
 	}
 }
+
+// labelled keeps all keys of its object, in whichever case they are.
+type labelled struct {
+	ID     string            `json:"id"`
+	Labels map[string]string `json:"-"`
+}
+
+func (l *labelled) UnmarshalJSON(data []byte) error {
+	err := json.Unmarshal(data, &l.Labels)
+	l.ID = l.Labels["id"]
+	return err
+}
+
+type parcelFee struct {
+	Currency string `json:"currency"`
+	Amount   int    `json:"amount" formerly:"sum"`
+}
+
+type parcelSent struct {
+	Parcel *labelled  `json:"parcel"`
+	Fee    *parcelFee `json:"fee"`
+}
+
+func (parcelSent) EventType() string { return "ParcelSent" }
+
+func decodeParcelSent(data string) (parcelSent, error) {
+	return tidemark.Select(parcelSent{}).Decode(&tidemark.Event{Type: "ParcelSent", Data: []byte(data)})
+}
+
+func TestAnOwnDecoderGetsTheKeysInEveryCase(t *testing.T) {
+	t.Parallel()
+	read := testkit.Must(decodeParcelSent(`{"parcel":{"id":"a","ID":"b"}}`))
+	testkit.Equal(t, read.Parcel.Labels, map[string]string{"id": "a", "ID": "b"})
+}
+
+func TestFormerNamesAndRequiredFieldsCountBelowAKeyInAnotherCase(t *testing.T) {
+	t.Parallel()
+	read := testkit.Must(decodeParcelSent(`{"Fee":{"currency":"EUR","sum":5}}`))
+	testkit.Equal(t, *read.Fee, parcelFee{Currency: "EUR", Amount: 5})
+
+	_, err := decodeParcelSent(`{"Fee":{"sum":5}}`)
+	if err == nil || !strings.Contains(err.Error(), "Fee: the field currency is missing") {
+		t.Fatalf("expected an error that names the field, got %v", err)
+	}
+}

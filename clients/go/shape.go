@@ -195,15 +195,29 @@ func (s *shape) walk(value any, visit func(*shape, any) (any, error)) (_ any, er
 				fields = append(fields, shapeField{name: key, shape: s.elem})
 			}
 		}
-		for _, field := range fields {
-			if inner := value[field.name]; inner != nil {
-				if value[field.name], err = field.shape.walk(inner, visit); err != nil {
-					return nil, fmt.Errorf("%s: %w", field.name, err)
-				}
-			}
+		var walked int
+		if walked, err = walkFields(fields, value, visit); err == nil && walked < len(value) {
+			// encoding/json also reads what is below a key in another case.
+			_, err = walkFields(s.fieldsInAnotherCase(value), value, visit)
 		}
 	}
 	return value, err
+}
+
+// walkFields walks the values of these fields, and returns how many of them the object has.
+func walkFields(fields []shapeField, object map[string]any, visit func(*shape, any) (any, error)) (present int, err error) {
+	for _, field := range fields {
+		inner, isPresent := object[field.name]
+		if isPresent {
+			present++
+		}
+		if inner != nil {
+			if object[field.name], err = field.shape.walk(inner, visit); err != nil {
+				return 0, fmt.Errorf("%s: %w", field.name, err)
+			}
+		}
+	}
+	return present, nil
 }
 
 // moveFormerFields gives each field the first value among its name and its former names. It reports whether it has

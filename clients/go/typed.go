@@ -28,7 +28,8 @@ import (
 //   - The tag formerly:"client,buyer" gives the names under which a field was stored before. It is read from the first
 //     of its names that has a value, and [Selection.Where] finds each.
 //   - A key that differs from the name of a field only in case is read only if the exact key is absent. Conditions and
-//     erasures miss it, so it causes a warning. Add it to the tag formerly, and declare the type.
+//     erasures miss it, so it causes a warning. Add it to the tag formerly, and declare the type. A type with its
+//     own UnmarshalJSON gets both keys.
 //   - An event that has unexported fields, or that would not be read back as the same value, is refused before it is
 //     sent. Fields with the tag json:"-" do not count.
 //
