@@ -2,12 +2,13 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { refuseCoercedNulls } from "./coerced-nulls.js";
 import type { Event } from "./events.js";
 import { parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";
 import { listed, storedSchema } from "./json-schema.js";
 import { LOSSES, placeOf } from "./losses.js";
-import { admitNulls, guarded, settleNulls } from "./nulls.js";
+import { admitNulls, settleNulls } from "./nulls.js";
 import { pathOf } from "./probe.js";
 import { jsonSchemaAt, objectsOf } from "./schema-parts.js";
 import { hasValue, isObject, storedForm, storedKind, valuesAt } from "./stored.js";
@@ -17,9 +18,6 @@ import type { Versions } from "./typed.js";
 
 /** The event types and fields that this process has warned of. */
 const warned = new Set<string>();
-
-/** Tells a null from the same letters in a text, unless that text looks like JSON. */
-const NULL_VALUE = /null\s*(?:[,\]}]|$)/;
 
 interface Rename {
   parent: string[];
@@ -36,7 +34,6 @@ export class Codec {
   readonly #renames: Rename[];
   readonly #fields = new Map<string, StoredField[]>();
   #unreported = LOSSES;
-  #guarded: StandardSchemaV1<unknown, object> | undefined;
 
   constructor(
     readonly type: string,
@@ -79,23 +76,21 @@ export class Codec {
     const stored = parseExact(text) as Record<string, unknown>;
     for (const path of compared) this.#checkKind(event, stored, path);
     const data = this.#renamed(this.#upcast ? this.#upcast(stored, event) : stored);
-    const schema = text.includes("null") ? this.#settled(text, data) : this.schema;
-    const value = this.#validated(schema, data);
+    // An upcast may add a null that the stored text does not have.
+    const mayHaveNull = this.hasUpcast || text.includes("null");
+    const value = mayHaveNull ? this.#validatedWithNulls(data) : this.#validated(data);
     const suspected = this.#unreported.find((loss) => loss.mayBeIn(text));
     return suspected ? andThen(value, (read) => this.#reportLosses(event, data, read)) : value;
   }
 
-  /** Removes the nulls that stand for missing fields, and returns the schema for what is left. */
-  #settled(text: string, data: unknown): StandardSchemaV1<unknown, object> {
+  #validatedWithNulls(data: unknown): object | Promise<object> {
     settleNulls(this.schema, data);
-    if (!NULL_VALUE.test(text)) return this.schema;
-    this.#guarded ??= guarded(this.schema);
-    return this.#guarded;
+    return andThen(refuseCoercedNulls(this.schema, data), () => this.#validated(data));
   }
 
-  #validated(schema: StandardSchemaV1<unknown, object>, data: unknown): object | Promise<object> {
+  #validated(data: unknown): object | Promise<object> {
     try {
-      const value = validate(schema, data);
+      const value = validate(this.schema, data);
       return value instanceof Promise ? value.catch((error) => this.#rethrow(error, data)) : value;
     } catch (error) {
       return this.#rethrow(error, data);

@@ -1,16 +1,14 @@
 // Reads the null that other languages store for a field without a value.
 
-import { coercedNull } from "./guarded-fields.js";
-import { CONVERSIONS, guardedValibot } from "./guarded-valibot.js";
-import { guardedZod } from "./guarded-zod.js";
 import type { JsonSchema } from "./json-schema.js";
+import { CONVERSIONS } from "./layout.js";
 import { Probe, syncOnly } from "./probe.js";
 import { choicesOf, type ObjectPart, type Schema } from "./schema-parts.js";
 import { isObject } from "./stored.js";
 import { STORED_AS } from "./stored-forms.js";
 
 /** What a schema makes of null. `missing`: it would refuse or coerce null, but lets the field be `undefined`. */
-type Verdict = "taken" | "missing" | "coerced" | "refused";
+type Verdict = "taken" | "missing" | "refused";
 
 /** How Zod and Valibot expose the parts of a schema. */
 interface Parts extends Schema {
@@ -21,7 +19,11 @@ interface Parts extends Schema {
     out?: Parts;
     valueType?: Parts;
     items?: Parts[];
+    options?: Parts[];
+    values?: unknown[];
+    entries?: object;
     rest?: Parts;
+    element?: Parts;
     transform?: unknown;
   };
   value?: unknown;
@@ -31,25 +33,14 @@ const verdicts = new WeakMap<Schema, Verdict>();
 const roots = new WeakMap<Schema, Place>();
 const optionals = new WeakMap<Schema, boolean>();
 
-/**
- * Removes each null that stands for a missing optional field, as it does for a node. Throws if `z.coerce` would make
- * 1970, 0, false or "null" of one. Any other null is left to `guarded`.
- */
+/** Removes each null that stands for a missing optional field, as it does for a node. */
 export function settleNulls(schema: Schema, data: unknown): void {
   let root = roots.get(schema);
   if (!root) {
     root = new Place([schema]);
     roots.set(schema, root);
   }
-  if (Array.isArray(data) || isObject(data)) root.settle(data as Record<string, unknown>, []);
-}
-
-/**
- * The schema for data that has a null. Only a run shows what reaches a coercion behind `lazy` or an earlier step,
- * and the result does not tell whether the application has chosen its 0. So the coercions of a copy refuse the null.
- */
-export function guarded<S extends Schema>(schema: S): S {
-  return (schema["~standard"].vendor === "valibot" ? guardedValibot(schema) : guardedZod(schema)) as S;
+  if (Array.isArray(data) || isObject(data)) root.settle(data as Record<string, unknown>);
 }
 
 /** The stored name, and then the former ones, of the field at a dotted path of the code. */
@@ -95,8 +86,8 @@ class Place {
     this.#shapes = schemas.flatMap(alternativesOf);
   }
 
-  /** `data` is an object or an array. `path` is changed on the way, and restored. */
-  settle(data: Record<string, unknown>, path: string[]): void {
+  /** `data` is an object or an array. */
+  settle(data: Record<string, unknown>): void {
     const shapes = this.#shapes.length > 1 ? this.#shapes.filter((shape) => mayDescribe(shape, data)) : this.#shapes;
     if (shapes.length === 0) return;
     const isArray = Array.isArray(data);
@@ -105,12 +96,10 @@ class Place {
       const value = data[key];
       if (typeof value !== "object") continue;
       const inner = this.#below(shapes, key, isArray);
-      path.push(key);
       if (value === null) {
-        inner.#isMissing ??= isMissing(inner.schemas, path, isArray);
+        inner.#isMissing ??= !isArray && isMissing(inner.schemas);
         if (inner.#isMissing) delete data[key];
-      } else if (Array.isArray(value) || isObject(value)) inner.settle(value as Record<string, unknown>, path);
-      path.pop();
+      } else if (Array.isArray(value) || isObject(value)) inner.settle(value as Record<string, unknown>);
     }
   }
 
@@ -126,17 +115,13 @@ class Place {
   }
 }
 
-/** Whether the null at `path` stands for a missing field. */
-function isMissing(schemas: Schema[], path: string[], isElement: boolean): boolean {
+/** Whether a null in a field with these schemas stands for a missing field. */
+function isMissing(schemas: Schema[]): boolean {
   const all = schemas.map(verdictOf);
   // A union takes its first option that accepts the value.
   const taker = all.indexOf("taken");
   if (taker >= 0 && !schemas.slice(0, taker).some(coercesNull)) return false;
-  if (all.includes("missing") && !isElement) return true;
-  const coercing = schemas.find(coercesNull);
-  if (!coercing) return false;
-  const coercion = coercing["~standard"].vendor === "zod" ? "z.coerce" : "its schema";
-  throw new TypeError(`${path.join(".")}: ${coercedNull(coercion)}`);
+  return all.includes("missing");
 }
 
 function verdictOf(schema: Schema): Verdict {
@@ -147,7 +132,7 @@ function verdictOf(schema: Schema): Verdict {
     const missing = read(undefined);
     if (!isCoerced && read(null) !== "rejected" && !throwsOnNull(schema)) verdict = "taken";
     else if (typeof missing === "object" && (missing.value === undefined || hasFallback(schema))) verdict = "missing";
-    else verdict = isCoerced ? "coerced" : "refused";
+    else verdict = "refused";
     verdicts.set(schema, verdict);
   }
   return verdict;
@@ -172,15 +157,14 @@ function throwsOnNull(schema: Schema): boolean {
 
 /** Whether a null reaches a `z.coerce`, or a conversion of Valibot. */
 function coercesNull(schema: Schema): boolean {
-  const { def, options, type } = schema as Parts;
+  const { def, type } = schema as Parts;
   if (def?.coerce || convertsNull(schema)) return true;
   if (def?.type === "nullable" || type === "nullable" || type === "nullish") return false;
   const inner = inputOf(schema);
   if (inner && def?.out && coercesNull(def.out) && passesNull(inner)) return true;
   if (inner) return coercesNull(inner);
   // A union takes its first option that accepts the value.
-  const first =
-    def?.type === "union" && (options as Schema[]).find((one) => new Probe(one, []).read(null) !== "rejected");
+  const first = def?.type === "union" && def.options?.find((one) => new Probe(one, []).read(null) !== "rejected");
   return first ? coercesNull(first) : false;
 }
 
@@ -221,7 +205,8 @@ function decidingStepOf({ def }: Parts): Schema | undefined {
 function alternativesOf(schema: Schema): Schema[] {
   const inner = decidingStepOf(schema) ?? inputOf(schema);
   if (inner) return alternativesOf(inner);
-  const options = Array.isArray(schema.options) && !choicesOf(schema) ? (schema.options as Schema[]) : undefined;
+  const isUnion = Array.isArray(schema.options) && !choicesOf(schema);
+  const options = isUnion ? (schema.options as Schema[]) : (schema as Parts).def?.options;
   return options ? options.flatMap(alternativesOf) : [schema];
 }
 
@@ -230,9 +215,16 @@ function mayDescribe(shape: Schema, data: object): boolean {
   return Object.entries(fieldsOf(shape) ?? {}).every(([key, field]) => {
     const value = Object(data)[key];
     if (value === undefined) return mayBeMissing(field);
-    const isListed = field.type === "literal" || field.type === "enum" || field.type === "picklist";
-    return !isListed || value === null || (choicesOf(field) ?? [value]).includes(value);
+    return value === null || (listedValuesOf(field)?.includes(value) ?? true);
   });
+}
+
+/** The values of a literal or an enum. Zod 4.0 and zod/mini have them only in the definition. */
+function listedValuesOf(field: Parts): unknown[] | undefined {
+  const { def, type } = field;
+  if (def?.type === "literal") return def.values;
+  if (def?.type === "enum") return Object.values(def.entries ?? {});
+  return type === "literal" || type === "enum" || type === "picklist" ? choicesOf(field) : undefined;
 }
 
 function mayBeMissing(field: Schema): boolean {
@@ -252,8 +244,10 @@ function fieldsOf({ shape, entries }: Schema): ObjectPart["fields"] | undefined 
 /** The schema of an element, a field or a value of a record. */
 function partOf(shape: Schema, key: string, isElement: boolean): Schema | undefined {
   const { def, element, item, rest, value, type } = shape as Parts;
-  if (isElement) return (def?.items?.[Number(key)] ?? def?.rest ?? element ?? item) as Schema | undefined;
+  if (isElement)
+    return (def?.items?.[Number(key)] ?? def?.rest ?? def?.element ?? element ?? item) as Schema | undefined;
   const fields = fieldsOf(shape);
   if (fields && Object.hasOwn(fields, key)) return fields[key];
-  return (type === "record" ? (def?.valueType ?? value) : (rest ?? def?.catchall)) as Schema | undefined;
+  const isRecord = (def?.type ?? type) === "record";
+  return (isRecord ? (def?.valueType ?? value) : (rest ?? def?.catchall)) as Schema | undefined;
 }

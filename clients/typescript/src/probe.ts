@@ -121,7 +121,8 @@ function listedIn(described: Record<string, unknown> | undefined): unknown[] | u
   return Array.isArray(described?.enum) ? described.enum : undefined;
 }
 
-function resultOf(schema: Schema, input: unknown): Result | Promise<Result> {
+/** What the schema gives for the input. An exception counts as an issue. */
+export function resultOf(schema: Schema, input: unknown): Result | Promise<Result> {
   const thrown = { issues: [{ message: "the schema has thrown" }] };
   try {
     const result = schema["~standard"].validate(input);

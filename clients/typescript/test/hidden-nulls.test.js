@@ -6,9 +6,10 @@ import * as tm from "tidemark-client";
 import * as v from "valibot";
 import { z } from "zod";
 import * as mini from "zod/mini";
+import { z as z3 } from "zod/v3";
 
-async function read(schema, stored) {
-  const held = tm.defineEvents({ Held: schema }).select();
+async function read(schema, stored, versions = {}) {
+  const held = tm.defineEvents({ Held: schema }, { Held: versions }).select();
   return (await held.decode(new tm.Event("Held", JSON.stringify(stored)))).data;
 }
 
@@ -26,7 +27,7 @@ const ZOD_PLACES = {
   "preprocessed field": (at) => z.object({ at: z.preprocess(same, at) }),
   "asynchronous preprocess": (at) => z.preprocess(sameLater, z.object({ at })),
   intersection: (at) => z.object({}).and(z.object({ at })),
-  "later step": (at) => z.object({ at: z.unknown() }).pipe(z.object({ at })),
+  "later step": (at) => z.object({ at: z.unknown().optional() }).pipe(z.object({ at })),
   codec: (at) => z.codec(z.any(), z.object({ at }), { decode: same, encode: same }),
 };
 const VALIBOT_PLACES = {
@@ -122,14 +123,116 @@ test("recursive schemas are followed as deep as the data goes", async () => {
   assert.deepEqual(await read(z.object({ free: z.json() }), { free: [{ a: null }] }), { free: [{ a: null }] });
 });
 
-test("the application's schema stays as it is, and its steps run once", async () => {
+test("a step runs a second time only if it gets a null and a coercion follows it", async () => {
   let runs = 0;
   const counted = (data) => {
     runs++;
     return data;
   };
-  const schema = z.preprocess(counted, z.object({ at: z.coerce.date() }));
-  await read(schema, { at: 5, other: null });
-  assert.equal(runs, 1);
-  assert.deepEqual(schema.parse({ at: null }), { at: new Date(0) });
+  await read(z.preprocess(counted, z.object({ at: z.number() })), { at: 5, other: null });
+  await read(z.object({ at: z.preprocess(counted, z.coerce.date()) }), { at: 5, other: null });
+  await read(z.object({ at: z.coerce.date() }).transform(counted), { at: 5, other: null });
+  assert.equal(runs, 3);
+});
+
+test("a step that changes its input does so once", async () => {
+  const toCents = (data) => Object.assign(data, { amount: data.amount * 100 });
+  const schema = z.preprocess(toCents, z.object({ amount: z.coerce.number() }));
+  assert.deepEqual(await read(schema, { amount: 5, other: null }), { amount: 500 });
+});
+
+test("a null in another field changes no value of Valibot", async () => {
+  const number = v.pipe(v.string(), v.toNumber());
+  const isPositive = v.check((whole) => BigInt(whole) > 0n);
+  const positive = v.config(v.pipe(number, v.integer(), isPositive), { abortPipeEarly: true });
+  for (const [field, stored, expected] of [
+    [v.fallback(v.optional(number), undefined), "none", undefined],
+    [v.fallback(v.fallback(number, 1), 2), "none", 1],
+    [v.fallback(v.pipe(v.fallback(number, 0), v.minValue(6)), 0), "3", 0],
+    [v.fallback(positive, -1), "1.5", -1],
+  ]) {
+    assert.deepEqual(await read(v.object({ field }), { field: stored, other: null }), { field: expected });
+  }
+});
+
+test("neither a later option nor a fallback of the whole hides a coerced null", async () => {
+  const full = z.object({ id: z.string(), at: z.coerce.date(), amount: z.number() });
+  const valibotFull = v.object({ id: v.string(), at: v.pipe(v.unknown(), v.toDate()), amount: v.number() });
+  const union = z.union([full, z.object({ id: z.string() })]);
+  for (const schema of [
+    z.lazy(() => union),
+    z.preprocess(same, union),
+    z.lazy(() => full.catch({})),
+    v.lazy(() => v.union([valibotFull, v.object({ id: v.string() })])),
+    v.lazy(() => v.fallback(valibotFull, {})),
+  ]) {
+    await assert.rejects(read(schema, { id: "a", at: null, amount: 5 }), /at: is null/);
+  }
+});
+
+test("a coercion does not matter in an option that is not taken", async () => {
+  const numbered = z.object({ id: z.number(), at: z.coerce.date() });
+  const union = z.union([numbered, z.object({ id: z.string(), at: z.coerce.date().nullable() })]);
+  for (const schema of [union, z.lazy(() => union)]) {
+    assert.deepEqual(await read(schema, { id: "a", at: null }), { id: "a", at: null });
+  }
+});
+
+test("a null from an upcast is not coerced", async () => {
+  const upcast = (data) => ({ at: data.at ?? null });
+  await assert.rejects(read(z.object({ at: z.coerce.date() }), {}, { upcast }), /at: is null/);
+  assert.deepEqual(await read(z.object({ at: z.coerce.date().optional() }), {}, { upcast }), {});
+});
+
+test("a null that a step puts back is not coerced", async () => {
+  const schema = z.preprocess((data) => ({ at: data.at ?? null }), z.object({ at: z.coerce.date().optional() }));
+  await assert.rejects(read(schema, { at: null }), /at: is null/);
+});
+
+test("what a field makes of its own value does not depend on a null in another", async () => {
+  const schema = z.object({ count: z.preprocess((text) => text || null, z.coerce.number()) });
+  for (const other of ["text", null]) assert.deepEqual(await read(schema, { count: "", other }), { count: 0 });
+});
+
+test("Zod 3 coerces no null", async () => {
+  const time = z3.coerce.date();
+  const kind = z3.literal("a");
+  for (const place of [
+    (at) => z3.object({ at }),
+    (at) => z3.lazy(() => z3.object({ at }).refine(same).brand()),
+    (at) => z3.preprocess(same, z3.object({ at })),
+    (at) => z3.any().pipe(z3.object({}).and(z3.object({ at }))),
+    (at) => z3.discriminatedUnion("kind", [z3.object({ kind, at })]),
+  ]) {
+    await assert.rejects(read(place(time), { kind: "a", at: null }), /at: is null/);
+    assert.equal((await read(place(time.optional()), { kind: "a", at: null })).at, undefined);
+    assert.equal((await read(place(time.nullable()), { kind: "a", at: null })).at, null);
+  }
+  await assert.rejects(read(z3.object({ all: z3.array(time) }), { all: [null] }), /all\.0: is null/);
+});
+
+test("a union of zod/mini reads a null", async () => {
+  const schema = mini.object({ note: mini.union([mini.string(), mini.null()]) });
+  assert.deepEqual(await read(schema, { note: null }), { note: null });
+});
+
+test("the discriminator of zod/mini decides what a null means", async () => {
+  for (const listing of [mini.literal, (value) => mini.enum([value])]) {
+    const schema = mini.discriminatedUnion("kind", [
+      mini.object({ kind: listing("required"), at: mini.coerce.date() }),
+      mini.object({ kind: listing("optional"), at: mini.optional(mini.coerce.date()) }),
+      mini.object({ kind: listing("nullable"), at: mini.nullable(mini.coerce.date()) }),
+    ]);
+    assert.deepEqual(await read(schema, { kind: "nullable", at: null }), { kind: "nullable", at: null });
+    assert.deepEqual(await read(schema, { kind: "optional", at: null }), { kind: "optional" });
+    await assert.rejects(read(schema, { kind: "required", at: null }), /at: is null/);
+  }
+});
+
+test("an optional field of zod/mini is missing within unions, arrays and records", async () => {
+  const optional = mini.object({ kind: mini.literal("optional"), note: mini.optional(mini.string()) });
+  const nullable = mini.object({ kind: mini.literal("nullable"), note: mini.nullable(mini.string()) });
+  const schema = mini.record(mini.string(), mini.array(mini.discriminatedUnion("kind", [nullable, optional])));
+  const all = ["optional", "nullable"].map((kind) => ({ kind, note: null }));
+  assert.deepEqual(await read(schema, { all }), { all: [{ kind: "optional" }, { kind: "nullable", note: null }] });
 });

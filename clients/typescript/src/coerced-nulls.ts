@@ -1,0 +1,221 @@
+// Finds the nulls that a schema would turn into 1970, 0, false or "null".
+//
+// The decoded value does not tell whether the application has chosen its 0, so the data is followed through the parts
+// of the schema beforehand. That search yields no value: a reader's value always comes from the schema itself.
+
+import { type Collection, hasChosenValue, type Layout, layoutOf, type Union } from "./layout.js";
+import { Probe, resultOf, syncOnly } from "./probe.js";
+import type { Schema } from "./schema-parts.js";
+
+/** Tells a null from the same letters in a text, unless that text looks like JSON. */
+const NULL_IN_JSON = /null\s*(?:[,\]}]|$)/;
+
+/** A recursive schema may make new parts for ever. One with more than these is assumed to have a coercion. */
+const PARTS_MAX = 1000;
+
+interface Place {
+  path: string[];
+  /** The schema that decides what happens if the value at the path is missing. */
+  field: Schema;
+}
+
+interface CoercedNull extends Place {
+  coercion: string;
+}
+
+const coercing = new WeakMap<Schema, boolean>();
+
+/** Removes from `data` each null that an optional field would coerce, and throws if any other would be coerced. */
+export function refuseCoercedNulls(schema: Schema, data: unknown, hasRemoved = false): void | Promise<void> {
+  if (!mayCoerce(schema)) return;
+  const settle = (found: CoercedNull[]): void | Promise<void> => {
+    if (found.length === 0) return;
+    // Both sides of an intersection may find the same null, so nothing is removed before all are checked.
+    const parents = found.map((one) => parentIfMissing(data, one));
+    for (const [index, { path }] of found.entries()) delete parents[index]?.[path.at(-1) as string];
+    return refuseCoercedNulls(schema, data, true);
+  };
+  // A function of the application may put a removed null back, so a further search skips nothing.
+  const found = new Search(hasRemoved ? () => true : mayHoldNull).run(schema, data);
+  return found instanceof Promise ? found.then(settle) : settle(found);
+}
+
+/** The object in `data` that has this null, which stands for a missing field. Throws if it does not. */
+function parentIfMissing(data: unknown, { path, field, coercion }: CoercedNull): Record<string, unknown> {
+  const parent = path.slice(0, -1).reduce((value, key) => Object(value)[key], data);
+  if (isPlainObject(parent) && path.length > 0 && parent[path.at(-1) as string] === null) {
+    const missing = syncOnly(new Probe(field, []).read(undefined));
+    if (hasChosenValue(field) || (typeof missing === "object" && missing.value === undefined)) return parent;
+  }
+  const name = path.join(".") || "data";
+  throw new TypeError(`${name}: is null, which ${coercion} would turn into another value: make it nullable`);
+}
+
+class Search {
+  readonly #found: CoercedNull[] = [];
+  /** The branches that wait for an asynchronous part of the schema. */
+  readonly #pending: Promise<void>[] = [];
+
+  constructor(private readonly isSuspect: (value: unknown) => boolean) {}
+
+  run(schema: Schema, data: unknown): CoercedNull[] | Promise<CoercedNull[]> {
+    this.#visit(schema, data, { path: [], field: schema });
+    return this.#pending.length > 0 ? this.#finish() : this.#found;
+  }
+
+  async #finish(): Promise<CoercedNull[]> {
+    while (this.#pending.length > 0) await Promise.all(this.#pending.splice(0));
+    return this.#found;
+  }
+
+  #visit(schema: Schema, value: unknown, outer: Place): void {
+    if (value === undefined || !mayCoerce(schema)) return;
+    const place = value === null && hasChosenValue(schema) ? { ...outer, field: schema } : outer;
+    const layout = layoutOf(schema);
+    switch (layout.kind) {
+      case "coercion":
+        if (value === null) this.#found.push({ ...place, coercion: layout.name });
+        break;
+      case "nullable":
+        if (value !== null) this.#visit(layout.inner, value, place);
+        break;
+      case "shared":
+        for (const part of layout.parts) this.#visit(part, value, place);
+        break;
+      case "collection":
+        this.#visitMembers(layout, value, place);
+        break;
+      // The remaining kinds run code of the application, which is spared the values without a null.
+      case "pipe":
+        if (this.isSuspect(value)) this.#visitSteps(layout.steps, value, place);
+        break;
+      case "union":
+        if (this.isSuspect(value)) this.#visitUnion(layout, value, place);
+        break;
+      case "chosen":
+        if (this.isSuspect(value)) this.#after(layout.choose(value), (inner) => this.#visit(inner, value, place));
+        break;
+    }
+  }
+
+  #visitMembers({ named, rest }: Collection, value: unknown, { path }: Place): void {
+    for (const [key, member] of membersOf(value)) {
+      const field = Object.hasOwn(named, key) ? named[key] : rest;
+      if (field && mayCoerce(field)) this.#visit(field, member, { path: [...path, key], field });
+    }
+  }
+
+  #visitSteps([step, ...later]: Schema[], value: unknown, place: Place): void {
+    if (!step) return;
+    this.#visit(step, value, place);
+    if (!later.some(mayCoerce)) return;
+    this.#after(resultOf(step, copyOf(value)), (result) => {
+      if (!result.issues) this.#visitSteps(later, result.value, place);
+    });
+  }
+
+  #visitUnion({ options, discriminator }: Union, value: unknown, place: Place): void {
+    if (discriminator === undefined) {
+      this.#visitFirstAccepting(options, value, place);
+      return;
+    }
+    const candidates = options.filter((option) => mayAccept(option, discriminator, value));
+    if (candidates.length === 1) this.#visit(candidates[0] as Schema, value, place);
+    else this.#visitFirstAccepting(candidates, value, place);
+  }
+
+  #visitFirstAccepting(options: Schema[], value: unknown, place: Place): void {
+    const [option, ...later] = options;
+    if (!option || !options.some(mayCoerce)) return;
+    this.#after(resultOf(option, copyOf(value)), ({ issues }) => {
+      if (issues) this.#visitFirstAccepting(later, value, place);
+      else this.#visit(option, value, place);
+    });
+  }
+
+  #after<T>(value: T | Promise<T>, next: (value: T) => void): void {
+    if (!(value instanceof Promise)) {
+      next(value);
+      return;
+    }
+    const branch = value.then(next);
+    // It may fail before `#finish` gets to it, which must not count as an unhandled rejection.
+    branch.catch(() => {});
+    this.#pending.push(branch);
+  }
+}
+
+/** False for an option of a discriminated union that refuses the discriminator of the value. */
+function mayAccept(option: Schema, discriminator: string, value: unknown): boolean {
+  const layout = layoutOf(option);
+  const field = layout.kind === "collection" && layout.named[discriminator];
+  return !field || syncOnly(new Probe(field, []).read(Object(value)[discriminator])) !== "rejected";
+}
+
+/** Whether there may be a coercion at any depth of the schema. */
+function mayCoerce(schema: Schema): boolean {
+  let known = coercing.get(schema);
+  if (known === undefined) {
+    known = reachesCoercion(schema);
+    coercing.set(schema, known);
+  }
+  return known;
+}
+
+function reachesCoercion(schema: Schema): boolean {
+  const reached = new Set([schema]);
+  for (const one of reached) {
+    const layout = layoutOf(one);
+    if (layout.kind === "coercion" || layout.kind === "chosen" || reached.size > PARTS_MAX) return true;
+    for (const part of partsOf(layout)) reached.add(part);
+  }
+  return false;
+}
+
+function partsOf(layout: Layout): Schema[] {
+  switch (layout.kind) {
+    case "collection":
+      return Object.values(layout.named).concat(layout.rest ?? []);
+    case "union":
+      return layout.options;
+    case "shared":
+      return layout.parts;
+    case "nullable":
+      return [layout.inner];
+    case "pipe":
+      return layout.steps;
+    default:
+      return [];
+  }
+}
+
+/** A text counts if it may be JSON with a null, since a step of the schema may parse it. */
+function mayHoldNull(value: unknown): boolean {
+  const reached = new Set([value]);
+  for (const one of reached) {
+    if (one === null || (typeof one === "string" && NULL_IN_JSON.test(one))) return true;
+    for (const [, member] of membersOf(one)) reached.add(member);
+  }
+  return false;
+}
+
+function membersOf(value: unknown): [string, unknown][] {
+  if (typeof value !== "object" || value === null) return [];
+  if (value instanceof Map) return [...value].map(([key, member]) => [String(key), member]);
+  return Object.entries(value instanceof Set ? [...value] : value);
+}
+
+/** A function of the application may change its input, so it gets a copy of all arrays and plain objects. */
+function copyOf(value: unknown, copies = new Map<unknown, object>()): unknown {
+  if (!Array.isArray(value) && !isPlainObject(value)) return value;
+  const known = copies.get(value);
+  if (known) return known;
+  const copy: Record<string, unknown> = Object(Array.isArray(value) ? [...value] : { ...value });
+  copies.set(value, copy);
+  for (const key of Object.keys(copy)) copy[key] = copyOf(copy[key], copies);
+  return copy;
+}
+
+function isPlainObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null && [Object.prototype, null].includes(Object.getPrototypeOf(value));
+}
