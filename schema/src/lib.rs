@@ -26,6 +26,6 @@ pub use dialect::{declared_form, warnings};
 pub use disagreements::{Disagreement, Disagreements};
 pub use gaps::Gap;
 pub use infer::Inference;
-pub use renames::{field_of, may_rename};
+pub use renames::{field_of, may_have_aliases, may_rename};
 pub use set::{Event, Schemas, Verdict};
 pub use slips::{Slip, SlipKind};

@@ -170,6 +170,11 @@ impl Properties {
         own.into_iter().chain(self.formerly(key).take_while(move |_| own.is_none()))
     }
 
+    /// The property that `key` is an alias of.
+    pub(crate) fn stored_instead_of(&self, key: &str) -> Option<&(String, Id)> {
+        Some(&self.named[*self.aliases.get(&find(&self.named, key)?)?])
+    }
+
     /// The subschemas of the keys that it does not name.
     pub(crate) fn unnamed(&self) -> impl Iterator<Item = Id> {
         self.patterns.iter().map(|(_, id)| *id).chain(self.additional)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use tidemark_proto::names::CONTEXT_ATTRIBUTES;
-use tidemark_state_machine::query::{Comparison, Decimal, Query};
+use tidemark_state_machine::query::{Comparison, Decimal};
 
 use crate::{
     budget::{Budget, OverBudget},
@@ -64,39 +64,6 @@ impl<'a> Probe<'a> {
     }
 }
 
-/// Makes a search pass by the properties with `x-alias-of`, unless the query also compares their siblings.
-struct AliasCheck<'b> {
-    /// The whole name that is searched.
-    name: &'b str,
-    query: &'b Query,
-    /// The name with the sibling in place of an alias that was passed by.
-    meant: Option<String>,
-}
-
-impl AliasCheck<'_> {
-    /// `tail` is the end of the name, which begins with `alias`.
-    fn passes_by(
-        &mut self,
-        tail: &str,
-        alias: &str,
-        sibling: &str,
-        budget: &mut Budget,
-    ) -> Result<bool, OverBudget> {
-        let parents = &self.name[..self.name.len() - tail.len()];
-        let path = format!("{parents}{sibling}");
-        for tag in self.query.tags() {
-            budget.spend(1 + path.len() / 128)?;
-            let is_at_or_below =
-                tag.key.strip_prefix(&path).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-            if is_at_or_below {
-                return Ok(false);
-            }
-        }
-        self.meant = Some(path + &tail[alias.len()..]);
-        Ok(true)
-    }
-}
-
 /// Follows one name through schemas.
 pub(crate) struct Search<'a, 'b> {
     probe: Probe<'b>,
@@ -106,7 +73,6 @@ pub(crate) struct Search<'a, 'b> {
     pub(crate) enums: Vec<&'a [Json<'static>]>,
     /// The arrays that are being entered, each with the length of the remaining name. An array may contain itself.
     arrays: Vec<(Id, Option<usize>)>,
-    alias_check: Option<AliasCheck<'b>>,
 }
 
 /// Nothing: the subschema says nothing about names.
@@ -114,26 +80,7 @@ type Said = Result<Option<Reach>, OverBudget>;
 
 impl<'a, 'b> Search<'a, 'b> {
     pub(crate) fn new(probe: Probe<'b>, budget: &'b mut Budget) -> Self {
-        Self {
-            probe,
-            budget,
-            types: Types::default(),
-            enums: Vec::new(),
-            arrays: Vec::new(),
-            alias_check: None,
-        }
-    }
-
-    /// The stored name, if `schemas` know `name` only through an alias whose sibling `query` does not compare.
-    pub(crate) fn meant_by_alias(
-        mut self,
-        schemas: impl Iterator<Item = &'a Schema>,
-        name: &'b str,
-        query: &'b Query,
-    ) -> Result<Option<String>, OverBudget> {
-        self.alias_check = Some(AliasCheck { name, query, meant: None });
-        let is_known = self.among(schemas, name)? > Reach::NoField;
-        Ok(self.alias_check.and_then(|check| check.meant).filter(|_| !is_known))
+        Self { probe, budget, types: Types::default(), enums: Vec::new(), arrays: Vec::new() }
     }
 
     /// The best that any of `schemas` allows.
@@ -292,15 +239,7 @@ impl<'a, 'b> Search<'a, 'b> {
             self.budget.spend(1 + key.len() / 128)?;
             let former = find(&properties.former, key).map(|at| properties.former[at].1);
             for index in find(&properties.named, key).into_iter().chain(former) {
-                let is_passed_by = match (&mut self.alias_check, properties.aliases.get(&index)) {
-                    (Some(check), Some(sibling)) => {
-                        check.passes_by(name, key, &properties.named[*sibling].0, self.budget)?
-                    }
-                    _ => false,
-                };
-                let id = properties.named[index].1;
-                best =
-                    best.max(Some(if is_passed_by { Reach::NoField } else { self.enter(schema, id, rest)? }));
+                best = best.max(Some(self.enter(schema, properties.named[index].1, rest)?));
             }
         }
         if let Some(best) = best {

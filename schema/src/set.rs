@@ -144,10 +144,10 @@ impl Schemas {
             compiled => compiled?,
         };
         let schema = Arc::new(Schema { event_type: event_type.to_owned(), is_accepted, binding, ..schema });
-        if schema.has_former_fields || !schema.former_types.is_empty() {
+        self.has_aliases |= schema.has_aliases;
+        if schema.has_former_fields || schema.has_aliases || !schema.former_types.is_empty() {
             self.renamed.extend(schema.former_types.iter().chain([&schema.event_type]).cloned());
         }
-        self.has_aliases |= schema.has_aliases;
         self.text_bytes += text.len();
         for name in &schema.former_types {
             self.types.entry(name.clone()).or_default().all.push(Arc::clone(&schema));

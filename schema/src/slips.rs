@@ -108,12 +108,9 @@ impl Schemas {
     /// of the queries: a model of the latest event sends a condition for each of its types, and their enums may differ.
     pub fn slip<'q>(&self, queries: impl Iterator<Item = &'q Query>) -> Option<Slip<'q>> {
         let mut slip = self.first_slip(queries, &mut Budget::full(0)).ok()??;
-        let has_suggestion = !slip.known.is_empty();
-        if !has_suggestion {
-            let probe = Probe { by_name: true, ..probe_of(slip.tag) };
-            // Without a suggestion it is still a mistake.
-            let _ = self.explain(&mut slip, probe, &mut Budget::full(0));
-        }
+        let probe = Probe { by_name: true, ..probe_of(slip.tag) };
+        // Without a suggestion it is still a mistake.
+        let _ = self.explain(&mut slip, probe, &mut Budget::full(0));
         Some(slip)
     }
 
@@ -157,47 +154,8 @@ impl Schemas {
             if slip.is_none() {
                 slip = self.names_apart(index, query, budget)?;
             }
-            if slip.is_none() && self.has_aliases {
-                slip = self.lone_alias(index, query, budget)?;
-            }
         }
         Ok(slip)
-    }
-
-    /// A comparison of an alias, in a query that does not compare the stored name too. It misses what the type's own writers store.
-    fn lone_alias<'q>(
-        &self,
-        index: usize,
-        query: &'q Query,
-        budget: &mut Budget,
-    ) -> Result<Option<Slip<'q>>, OverBudget> {
-        let mut compared: BTreeMap<&Tag, BTreeSet<&str>> = BTreeMap::new();
-        for criterion in &query.criteria {
-            let types = selected(&self.types, &criterion.tags, budget)?;
-            for tag in field_tags(criterion) {
-                budget.spend(2 * types.len())?;
-                compared.entry(tag).or_default().extend(&types);
-            }
-        }
-        for (tag, types) in compared {
-            let mut meant_by = |name: &str| {
-                Search::new(probe_of(tag), budget).meant_by_alias(self.of_types(&types), name, query)
-            };
-            let Some(mut meant) = meant_by(&tag.key)? else { continue };
-            // Each further part of the name may be an alias too.
-            for _ in tag.key.matches('.') {
-                let Some(better) = meant_by(&meant)? else { break };
-                meant = better;
-            }
-            return Ok(Some(Slip {
-                query: index,
-                tag,
-                kind: SlipKind::UnknownName(Vec::new()),
-                types: types.into_iter().map(str::to_owned).collect(),
-                known: BTreeSet::from([meant]),
-            }));
-        }
-        Ok(None)
     }
 
     /// A comparison that stands only in criteria whose names no single type has.

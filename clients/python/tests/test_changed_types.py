@@ -156,7 +156,7 @@ def test_a_strict_boundary_refuses_a_raw_condition_on_a_name_in_the_code(tidemar
     tidemark.strict(Settled)
     event = Settled(main_home=Home(post_code="LS1"))
     tidemark.client.save(tidemark.boundary, event)
-    with pytest.raises(ApiError, match=r"did you mean mainHome\.postCode\?"):
+    with pytest.raises(ApiError, match=r"misses the events with mainHome\.postCode of Settled"):
         tidemark.client.save(tidemark.boundary, event, observe=Observation(f"@type=Settled and {name}=LS1", NOTHING))
 
 

@@ -3,6 +3,7 @@
 //! The other names of a name are its later ones, and all former ones of these. So two names that merge become one, and the two
 //! parts of a split stay apart.
 
+mod aliases;
 mod readers;
 mod spellings;
 
@@ -10,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidemark_state_machine::erasure::covers;
 
+use self::aliases::{AliasLinks, Aliases};
 pub use self::readers::field_of;
 use crate::{
     budget::{Budget, OverBudget},
@@ -28,9 +30,14 @@ enum Direction {
     Former,
 }
 
-/// False only for a stored schema that has no renames. It compiles nothing.
+/// False only for a stored schema that has neither renames nor aliases. It compiles nothing.
 pub fn may_rename(schema: &str) -> bool {
-    schema.contains("x-formerly")
+    schema.contains("x-formerly") || may_have_aliases(schema)
+}
+
+/// False only for a stored schema that has no aliases. What an alias means also depends on the other schemas of its type.
+pub fn may_have_aliases(schema: &str) -> bool {
+    schema.contains("x-alias-of")
 }
 
 /// `name` with its other names. `step` adds those that one rename leads to.
@@ -80,7 +87,9 @@ impl Schema {
                     budget.spend(1 + (object.former.len() + object.patterns.len()) / 4 + name.len() / 128)?;
                     visit(Key { keywords, object, start, end }, budget)?;
                     if end < name.len() {
-                        let named = Vec::from_iter(object.meant_by(&name[start..end]).map(|(_, id)| *id));
+                        let key = &name[start..end];
+                        let meant = object.meant_by(key).chain(object.stored_instead_of(key));
+                        let named = Vec::from_iter(meant.map(|(_, id)| *id));
                         let unnamed = object.unnamed().filter(|_| named.is_empty());
                         open.entry(end + 1).or_default().extend(named.iter().copied().chain(unnamed));
                     }
@@ -184,11 +193,13 @@ impl Schemas {
         types: &Names,
         field: &str,
         with_parts: bool,
+        aliases: Aliases,
         budget: &mut Budget,
     ) -> Result<Names, OverBudget> {
         let schemas = Vec::from_iter(types.iter().flat_map(|name| {
             self.of_types([name]).filter(move |schema| schema.event_type == *name && schema.has_former_fields)
         }));
+        let alias_links = AliasLinks { schemas: self, types, counted: aliases };
         budget.spend(types.len())?;
         let later = if with_parts { Direction::LaterWithParts } else { Direction::Later };
         linked(field, later, budget, |name, direction, found, budget| {
@@ -202,6 +213,7 @@ impl Schemas {
                     Ok(())
                 })?;
             }
+            alias_links.follow(name, direction, found, budget)?;
             schemas.iter().try_for_each(|schema| schema.rename(name, direction, &reused, found, budget))
         })
     }
@@ -230,7 +242,8 @@ impl Schemas {
     pub fn other_names(&self, field: &str) -> Result<BTreeMap<String, BTreeSet<String>>, OverBudget> {
         let (mut found, budget) = (BTreeMap::new(), &mut Budget::full(0));
         for event_type in &self.renamed {
-            let mut names = self.field_names(&self.type_names(event_type, budget)?, field, false, budget)?;
+            let types = self.type_names(event_type, budget)?;
+            let mut names = self.field_names(&types, field, false, Aliases::All, budget)?;
             names.remove(field);
             found.extend((!names.is_empty()).then(|| (event_type.clone(), names)));
         }

@@ -11,7 +11,7 @@ use tidemark_state_machine::{
 };
 
 use super::{
-    Names,
+    Aliases, Names,
     spellings::{Beside, Spelling, type_tag},
 };
 use crate::{
@@ -153,7 +153,7 @@ impl Schemas {
                         left_out.push(type_tag(Operator::Ne, event_type));
                     }
                 }
-                for spelling in self.spellings(criterion, &beside, budget)? {
+                for spelling in self.spellings(criterion, &beside, Aliases::OnceStored, budget)? {
                     if !spelling.keys.is_empty() || spelling.changes_type() {
                         let spelt = spelling.criterion();
                         if is_news(Some(&spelling), &spelt, budget)? {
@@ -210,7 +210,7 @@ impl Schemas {
         let (mut wanted, budget) = (BTreeMap::<_, Vec<_>>::new(), &mut Budget::full(0));
         for condition in index.condition.as_ref().map_or(&everything[..], |query| &query.criteria) {
             let served = Criterion { tags: condition.tags.iter().cloned().chain(fields.clone()).collect() };
-            for spelling in self.spellings(&served, &Beside::new(), budget)? {
+            for spelling in self.spellings(&served, &Beside::new(), Aliases::OnceStored, budget)? {
                 let keys =
                     index.fields.iter().map(|field| spelling.keys.get(&*field.key).unwrap_or(&field.key));
                 let (keys, spelt) = (Vec::from_iter(keys.cloned()), spelling.criterion());
@@ -257,7 +257,7 @@ impl Schemas {
             found
                 .listed
                 .extend(self.unmeant_types(criterion, budget)?.into_iter().map(|name| type_in_words(name)));
-            for spelling in self.spellings(criterion, &Beside::new(), budget)? {
+            for spelling in self.spellings(criterion, &Beside::new(), Aliases::All, budget)? {
                 found.listed.extend(
                     spelling
                         .new_names()
@@ -273,7 +273,7 @@ impl Schemas {
                 [(fields, false), (all_except, true)].into_iter().filter(|_| !criteria.is_empty())
             {
                 for Field { name, prefix } in fields.clone() {
-                    let names = self.field_names(&types, &name, true, budget)?.into_iter();
+                    let names = self.field_names(&types, &name, true, Aliases::All, budget)?.into_iter();
                     for other in names.map(|name| Field { name, prefix: prefix.clone() }) {
                         budget.spend(fields.len() + other.name.len())?;
                         if !fields.contains(&other)
@@ -281,7 +281,7 @@ impl Schemas {
                             && !other.name.starts_with(STORE_PREFIX)
                         {
                             let words = field_of(&other.name, &event_type);
-                            let back = self.field_names(&types, &other.name, true, budget)?;
+                            let back = self.field_names(&types, &other.name, true, Aliases::All, budget)?;
                             if covers(&other.name, &name) || !back.iter().any(|back| overlap(back, &name)) {
                                 found.ambiguous.insert(format!(
                                     "{words} stays: it is another name of {:.256} in some events, and more or something else in others. Erase it separately",
@@ -311,7 +311,7 @@ impl Schemas {
                 }
             }
             for name in &request.release {
-                found.released.extend(self.field_names(&types, name, true, budget)?);
+                found.released.extend(self.field_names(&types, name, true, Aliases::All, budget)?);
             }
             found.of_types.insert(event_type, (Query { criteria }, selection));
         }

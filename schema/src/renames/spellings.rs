@@ -7,7 +7,7 @@ use tidemark_state_machine::{
     query::{Comparison, Criterion, Operator, Predicate, Tag, fields::StoreField},
 };
 
-use super::Names;
+use super::{Aliases, Names};
 use crate::{
     budget::{Budget, OverBudget},
     set::Schemas,
@@ -62,6 +62,7 @@ impl Schemas {
         &self,
         criterion: &'c Criterion,
         beside: &Beside<'_>,
+        aliases: Aliases,
         budget: &mut Budget,
     ) -> Result<Vec<Spelling<'c>>, OverBudget> {
         let weight: usize = criterion.tags.iter().map(|tag| 4 + (tag.key.len() + tag.value.len()) / 16).sum();
@@ -70,8 +71,12 @@ impl Schemas {
             let (types, mut others) = (self.type_names(&event_type, budget)?, BTreeMap::<_, Names>::new());
             let (mut linked, mut roots) = (Vec::new(), Names::new());
             for tag in field_tags(criterion) {
-                let mut names = self.field_names(&types, &tag.key, is_test(tag), budget)?;
+                // Another criterion may spell the field with an alias, even if this one need not.
+                let mut names = self.field_names(&types, &tag.key, is_test(tag), Aliases::All, budget)?;
                 roots.extend(names.iter().filter(|_| names.len() > 1).map(|name| root(name).to_owned()));
+                if self.has_aliases && aliases != Aliases::All && names.len() > 1 {
+                    names = self.field_names(&types, &tag.key, is_test(tag), aliases, budget)?;
+                }
                 names.remove(&tag.key);
                 budget.spend(names.len() * weight)?;
                 linked.push((tag, names));
@@ -160,7 +165,7 @@ impl Schemas {
                 break;
             }
             let types = self.type_names(&spelling.event_type, budget)?;
-            let mut hidden = self.field_names(&types, &required.key, false, budget)?;
+            let mut hidden = self.field_names(&types, &required.key, false, Aliases::All, budget)?;
             hidden.remove(&required.key);
             budget.spend(hidden.len() * lacking.len())?;
             lacking.retain(|tag| !hidden.iter().any(|name| overlap(name, &tag.key)));

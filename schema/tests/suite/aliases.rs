@@ -1,5 +1,5 @@
 use serde_json::{Value, json};
-use tidemark_schema::{Budget, Schemas, SlipKind, may_rename, warnings};
+use tidemark_schema::{Budget, Schemas, warnings};
 
 use crate::{compiled, misfit, renames::query};
 
@@ -11,70 +11,82 @@ fn person() -> String {
     let properties = json!({
         "fullName": {"type": "string"}, "full_name": {"x-alias-of": "fullName"},
         "homeAddr": address, "home_addr": {"x-alias-of": "homeAddr"},
-        "others": {"type": "array", "items": address}, "homeAddress": {},
+        "others": {"type": "array", "items": address}, "byKind": {"additionalProperties": address},
     });
     json!({"type": "object", "properties": properties}).to_string()
 }
 
-/// The names that are suggested for the queries, which `; ` separates. Nothing if they have no slip.
-fn suggested(schemas: &Schemas, texts: &str) -> Option<String> {
+/// The names that the queries lack, which `; ` separates.
+fn lacking(schemas: &Schemas, texts: &str) -> String {
     let queries = Vec::from_iter(texts.split("; ").map(query));
-    let slip = schemas.slip(queries.iter());
-    assert_eq!(schemas.has_slip(queries.iter(), &mut Budget::full(0)), Ok(slip.is_some()), "{texts}");
-    slip.map(|slip| {
-        assert_eq!(slip.kind, SlipKind::UnknownName(Vec::new()), "{texts}");
-        Vec::from_iter(slip.known).join(", ")
-    })
+    let missed = schemas.missed(&Vec::from_iter(&queries), &mut Budget::full(0)).unwrap();
+    Vec::from_iter(missed.into_iter().flat_map(|(_, names)| names)).join(", ").replace(" of T", "")
 }
 
 #[test]
-fn an_alias_is_a_slip_unless_its_query_has_the_stored_name() {
+fn an_alias_lacks_its_stored_name_but_not_the_reverse() {
     let schemas = compiled(&[&person()]).unwrap();
     for (texts, expected) in [
-        ("@type=T and full_name=Ann", Some("fullName")),
-        ("not full_name=Ann", Some("fullName")),
-        ("full_name exists", Some("fullName")),
-        ("fullName=Ann; full_name=Ann", Some("fullName")),
-        ("fullName=Ann", None),
-        ("fullName=Ann or not fullName exists and full_name=Ann", None),
-        ("fullName=Ann or full_name=Ann", None),
-        ("home_addr.post_code=1", Some("homeAddr.postCode")),
-        ("home_addr.post_code=1 or homeAddress=1", Some("homeAddr.postCode")),
-        ("home_addr.post_code=1 or homeAddr.city=1", None),
-        ("home_addr.post_code=1 and not homeAddr exists", None),
-        ("homeAddr.post_code=1", Some("homeAddr.postCode")),
-        ("homeAddr.post_code=1 or homeAddr.city=1", Some("homeAddr.postCode")),
-        ("homeAddr.post_code=1 or homeAddr.postCode=1", None),
-        ("others.post_code=1", Some("others.postCode")),
+        ("@type=T and full_name=Ann", "fullName"),
+        ("not full_name=Ann", "fullName"),
+        ("full_name exists", "fullName"),
+        ("@type=T and full_name=Ann or @type=Other and fullName=Ann", "fullName"),
+        ("fullName=Ann", ""),
+        ("not fullName=Ann", ""),
+        ("fullName=Ann or not fullName exists and full_name=Ann", ""),
+        ("fullName=Ann or full_name=Ann", ""),
+        ("home_addr.post_code=1", "homeAddr.postCode, homeAddr.post_code, home_addr.postCode"),
+        ("homeAddr.post_code=1", "homeAddr.postCode"),
+        ("homeAddr.post_code=1 or homeAddr.postCode=1", ""),
+        ("others.post_code=1", "others.postCode"),
+        ("byKind.work.post_code=1", "byKind.work.postCode"),
     ] {
-        assert_eq!(suggested(&schemas, texts).as_deref(), expected, "{texts}");
+        assert_eq!(lacking(&schemas, texts), expected, "{texts}");
     }
 }
 
 #[test]
-fn an_alias_is_no_slip_where_another_schema_has_it_as_a_field() {
-    let plain = r#"{"properties": {"full_name": {}}}"#;
-    assert_eq!(suggested(&compiled(&[plain, &person()]).unwrap(), "full_name=Ann"), None);
+fn an_alias_that_was_once_stored_is_a_former_name() {
+    let earlier = r#"{"properties": {"full_name": {}, "home_addr": {"properties": {"post_code": {}}}}}"#;
+    let schemas = compiled(&[earlier, &person()]).unwrap();
+    assert_eq!(lacking(&schemas, "fullName=Ann"), "full_name");
+    assert_eq!(lacking(&schemas, "homeAddr.postCode=1"), "home_addr.postCode, home_addr.post_code");
+    assert_eq!(lacking(&schemas, "others.postCode=1"), "");
 
     let mut schemas = compiled(&[&person()]).unwrap();
-    schemas.add("Other", plain, true).unwrap();
-    assert_eq!(suggested(&schemas, "full_name=Ann"), None);
-    assert_eq!(suggested(&schemas, "@type=T and full_name=Ann").as_deref(), Some("fullName"));
+    schemas.add("Other", earlier, true).unwrap();
+    assert_eq!(lacking(&schemas, "fullName=Ann"), "");
+}
+
+#[test]
+fn a_selection_of_a_renamed_field_with_an_alias_lacks_nothing() {
+    let properties = json!({"fullName": {"x-formerly": ["name"]}, "full_name": {"x-alias-of": "fullName"}});
+    let schemas = compiled(&[&json!({"properties": properties}).to_string()]).unwrap();
+    let selection = "fullName=Ann or not fullName exists and full_name=Ann \
+        or not fullName exists and not full_name exists and name=Ann";
+    assert_eq!(lacking(&schemas, selection), "");
+    assert_eq!(lacking(&schemas, "full_name=Ann"), "fullName, name");
+}
+
+#[test]
+fn an_order_key_has_both_names() {
+    let schemas = compiled(&[&person()]).unwrap();
+    for (key, other) in [("fullName", "full_name"), ("full_name", "fullName")] {
+        assert_eq!(Vec::from_iter(&schemas.other_names(key).unwrap()["T"]), [other]);
+    }
 }
 
 #[test]
 fn an_alias_is_not_suggested_for_a_mistyped_name() {
-    let names = suggested(&compiled(&[&person()]).unwrap(), "full_nam=Ann").unwrap();
-    assert!(names.contains("fullName") && !names.contains("full_name"), "{names}");
+    let mistyped = query("full_nam=Ann");
+    let names = compiled(&[&person()]).unwrap().slip([&mistyped].into_iter()).unwrap().known;
+    assert!(names.contains("fullName") && !names.contains("full_name"), "{names:?}");
 }
 
 #[test]
-fn an_alias_is_a_known_field_and_no_rename() {
+fn an_alias_is_a_known_field_of_any_value() {
     let schemas = compiled(&[&person()]).unwrap();
-    let by_alias = query("full_name exists");
-    assert!(schemas.slip_of_field(by_alias.tags().next().unwrap(), None).is_none());
-    assert!(schemas.lacking_names(&query("fullName=Ann")).is_empty());
-    assert!(!may_rename(&person()));
+    assert!(schemas.slip([&query("full_name exists")].into_iter()).is_none());
     assert_eq!(warnings(&person(), true, false), Vec::<String>::new());
     assert_eq!(misfit(&[&person()], r#"{"full_name": 1, "home_addr": []}"#), "");
 }
@@ -85,7 +97,7 @@ fn an_alias_of_no_stored_sibling_is_ignored_with_a_warning() {
     for sibling in [json!("missing"), json!("a"), json!("b"), json!(["c"]), Value::Null] {
         let properties = json!({"a": {"x-alias-of": sibling}, "b": {"x-alias-of": "c"}, "c": {}});
         let schema = json!({"properties": properties}).to_string();
-        assert_eq!(suggested(&compiled(&[&schema]).unwrap(), "a=1"), None, "{sibling}");
+        assert_eq!(lacking(&compiled(&[&schema]).unwrap(), "a=1"), "", "{sibling}");
         assert_eq!(warnings(&schema, true, false), ["ignores x-alias-of (at /properties/a/x-alias-of)"]);
     }
 }

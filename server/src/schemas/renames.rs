@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quick_cache::{Weighter, sync::Cache};
 use tidemark_proto::{ApiError, v1};
-use tidemark_schema::{Budget, Schemas, may_rename};
+use tidemark_schema::{Budget, Schemas, may_have_aliases, may_rename};
 use tidemark_state_machine::{
     Fault, ObservationKind, WriteContext,
     catalog::schemas::{self, SchemasRow},
@@ -29,7 +29,8 @@ pub(crate) fn for_names(row: &SchemasRow, wanted: fn(&str) -> bool) -> Schemas {
 }
 
 pub(crate) fn of(row: &SchemasRow) -> Schemas {
-    for_names(row, may_rename)
+    let has_aliases = row.schemas.iter().any(|known| may_have_aliases(&known.schema));
+    for_names(row, if has_aliases { |_| true } else { may_rename })
 }
 
 /// Nothing: the `fire_if` has too many spellings.

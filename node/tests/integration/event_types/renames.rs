@@ -224,3 +224,21 @@ async fn a_later_rename_changes_neither_a_replay_nor_what_a_deadline_has_observe
     shell.prints("tidemark read b", "kept-1").await;
     wait_until("it fires", async || shell.ok("tidemark read b").await.contains("Overdue")).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_alias_that_events_have_stays_linked_for_conditions_and_erasures() {
+    let (cluster, shell) = (Cluster::start(1, |_| {}).await, Shell::new());
+    let line = |line: &str| format!("export TIDEMARK_URL={}; {line}", cluster.address(0));
+    let declare = |properties: &str| {
+        format!(r#"echo '{{"Joined": {{"properties": {{{properties}}}}}}}' | tidemark type declare b -"#)
+    };
+    let earlier = declare(r#""full_name": {}"#);
+    let later = declare(r#""fullName": {}, "full_name": {"x-alias-of": "fullName"}"#);
+    let event = "tidemark put b Joined full_name=Ann";
+    shell.ok(&line(&format!("tidemark boundary create b; {earlier}; {STRICT}; {event}; {later}"))).await;
+
+    let condition = "tidemark put b Joined fullName=Ann --expect 'none: @type=Joined and fullName=Ann'";
+    shell.fails(&line(condition), "misses the events with full_name of Joined").await;
+    shell.fails(&line("tidemark type withdraw b Joined 1"), "no other schema has full_name of Joined").await;
+    shell.prints(&line("tidemark erase b @type=Joined --fields fullName"), "would change 1 event").await;
+}

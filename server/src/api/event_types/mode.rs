@@ -129,6 +129,8 @@ fn check(row: &SchemasRow, census: &Census, subject: &Subject, may_read: bool) -
         Subject::Mode => ("mode", "no schema has"),
         Subject::Withdrawal(before) => {
             unknown = &unknown - &unknown_to(before);
+            let unlinked = for_names(row, |_| true).unlinked_in(&for_names(before, |_| true), census);
+            unknown.extend(unlinked.into_iter().map(|(event_type, name)| (event_type, Some(name))));
             ("withdraw", "no other schema has")
         }
     };
