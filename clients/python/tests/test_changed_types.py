@@ -129,7 +129,7 @@ def test_populate_by_name_is_no_rename_and_still_finds_what_it_reads(tidemark, c
     [declared] = client.call("EventTypes.ListSchemas", v1.ListSchemasRequest(boundary=boundary)).schemas
     assert "formerly" not in declared.schema
     assert json.loads(declared.schema)["required"] == ["orderId"]
-    assert json.loads(declared.schema)["properties"]["order_id"] == {"x-alias-of": "orderId"}
+    assert json.loads(declared.schema)["properties"]["order_id"]["x-alias-of"] == "orderId"
     orders = select(Ordered).where(lambda e: e.order_id == "o-1")
     client.ensure_indexes(boundary, orders)
     again = orders.latest().decide(lambda last: Ordered(order_id=last.order_id, lines=[Line(item_id="i-1")]))
@@ -149,6 +149,13 @@ class Home(pydantic.BaseModel):
 class Settled(pydantic.BaseModel):
     model_config = Line.model_config
     main_home: Home
+
+
+@pytest.mark.parametrize("home", ["mainHome", "main_home"])
+def test_a_strict_boundary_refuses_a_value_that_the_model_cannot_read_under_a_name_in_the_code(tidemark, home):
+    tidemark.strict(Settled)
+    with pytest.raises(ApiError, match="post_code"):
+        tidemark.client.save(tidemark.boundary, NewEvent("Settled", {"mainHome": {}, home: {"post_code": 5}}))
 
 
 @pytest.mark.parametrize("name", ["main_home.post_code", "mainHome.post_code"])

@@ -10,6 +10,7 @@ from decimal import Decimal
 from enum import Enum, Flag
 from types import NoneType
 from typing import Any, get_args, get_origin
+from urllib.parse import quote
 from uuid import UUID
 
 import msgspec
@@ -109,20 +110,30 @@ def _as_message(name: str, schema: Schema) -> v1.EventTypeSchema:
     return v1.EventTypeSchema(event_type=name, schema=to_json(without_keyword(schema, _OWN_NAME)).decode())
 
 
-def _without_renames_by_name(schema: Any) -> Any:
-    """`populate_by_name` declares no rename. Selections still compare those names, so they become aliases."""
+def _without_renames_by_name(schema: Any, pointer: str = "#") -> Any:
+    """`populate_by_name` declares no rename. The model still reads those names, so they become aliases.
+
+    `pointer` is the place of `schema`. An alias refers to its field, because copies would double with each level.
+    """
+    if isinstance(schema, list):
+        return [_without_renames_by_name(part, f"{pointer}/{index}") for index, part in enumerate(schema)]
     if not isinstance(schema, dict):
-        return [_without_renames_by_name(part) for part in schema] if isinstance(schema, list) else schema
-    result = {key: _without_renames_by_name(value) for key, value in schema.items()}
+        return schema
+    result = {key: _without_renames_by_name(value, _pointer_to(pointer, key)) for key, value in schema.items()}
     for stored_name, field in list(result.items()):
         if isinstance(field, dict) and (own := field.pop(_OWN_NAME, None)):
             field |= _listed("x-formerly", [name for name in field.pop("x-formerly") if name != own])
-            result.setdefault(own, {_ALIAS_OF: stored_name})
+            result.setdefault(own, {_ALIAS_OF: stored_name, "$ref": _pointer_to(pointer, stored_name)})
     return result
 
 
+def _pointer_to(parent: str, key: object) -> str:
+    escaped = str(key).replace("~", "~0").replace("/", "~1")
+    return f"{parent}/{quote(escaped, safe='')}"
+
+
 def _with_unmarked_aliases(schema: Schema) -> Schema:
-    unmarked: Schema = without_keyword(_without_renames_by_name(schema), _ALIAS_OF)
+    unmarked: Schema = without_keyword(without_keyword(_without_renames_by_name(schema), _ALIAS_OF), "$ref")
     return unmarked
 
 
