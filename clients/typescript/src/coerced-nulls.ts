@@ -13,6 +13,9 @@ const NULL_IN_JSON = /null\s*(?:[,\]}]|$)/;
 /** A recursive schema may make new parts for ever. One with more than these is assumed to have a coercion. */
 const PARTS_MAX = 1000;
 
+/** Of one union. An option may accept any discriminator. */
+const TAGS_MAX = 256;
+
 interface Place {
   path: string[];
   /** The schema that decides what happens if the value at the path is missing. */
@@ -24,6 +27,8 @@ interface CoercedNull extends Place {
 }
 
 const coercing = new WeakMap<Schema, boolean>();
+const coercingKeys = new WeakMap<Collection, string[]>();
+const soleOptions = new WeakMap<Union, Map<unknown, Schema>>();
 
 /** Removes from `data` each null that an optional field would coerce, and throws if any other would be coerced. */
 export function refuseCoercedNulls(schema: Schema, data: unknown, hasRemoved = false): void | Promise<void> {
@@ -98,8 +103,10 @@ class Search {
     }
   }
 
-  #visitMembers({ named, rest }: Collection, value: unknown, { path }: Place): void {
-    for (const [key, member] of membersOf(value)) {
+  #visitMembers(layout: Collection, value: unknown, { path }: Place): void {
+    const { named, rest } = layout;
+    const members = rest && mayCoerce(rest) ? membersOf(value) : coercingMembersOf(layout, value);
+    for (const [key, member] of members) {
       const field = Object.hasOwn(named, key) ? named[key] : rest;
       if (field && mayCoerce(field)) this.#visit(field, member, { path: [...path, key], field });
     }
@@ -114,12 +121,13 @@ class Search {
     });
   }
 
-  #visitUnion({ options, discriminator }: Union, value: unknown, place: Place): void {
+  #visitUnion(union: Union, value: unknown, place: Place): void {
+    const { options, discriminator } = union;
     if (discriminator === undefined) {
       this.#visitFirstAccepting(options, value, place);
       return;
     }
-    const candidates = options.filter((option) => mayAccept(option, discriminator, value));
+    const candidates = candidatesOf(union, discriminator, value);
     if (candidates.length === 1) this.#visit(candidates[0] as Schema, value, place);
     else this.#visitFirstAccepting(candidates, value, place);
   }
@@ -143,6 +151,32 @@ class Search {
     branch.catch(() => {});
     this.#pending.push(branch);
   }
+}
+
+/** The named members that may reach a coercion. Most objects have few of them, so their other members are not listed. */
+function coercingMembersOf(layout: Collection, value: unknown): [string, unknown][] {
+  let keys = coercingKeys.get(layout);
+  if (!keys) {
+    keys = Object.entries(layout.named).flatMap(([key, field]) => (mayCoerce(field) ? [key] : []));
+    coercingKeys.set(layout, keys);
+  }
+  if (typeof value !== "object" || value === null) return [];
+  return keys.map((key) => [key, Object(value)[key]]);
+}
+
+/** The options that may accept the value. Trying them is slow, so a discriminator that picks one option is remembered. */
+function candidatesOf(union: Union, discriminator: string, value: unknown): Schema[] {
+  let known = soleOptions.get(union);
+  if (!known) {
+    known = new Map();
+    soleOptions.set(union, known);
+  }
+  const tag: unknown = Object(value)[discriminator];
+  const sole = known.get(tag);
+  if (sole) return [sole];
+  const candidates = union.options.filter((option) => mayAccept(option, discriminator, value));
+  if (candidates.length === 1 && known.size < TAGS_MAX) known.set(tag, candidates[0] as Schema);
+  return candidates;
 }
 
 /** False for an option of a discriminated union that refuses the discriminator of the value. */

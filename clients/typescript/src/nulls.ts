@@ -30,17 +30,22 @@ interface Parts extends Schema {
 }
 
 const verdicts = new WeakMap<Schema, Verdict>();
-const roots = new WeakMap<Schema, Place>();
+const places = new WeakMap<Schema, Place>();
 const optionals = new WeakMap<Schema, boolean>();
 
 /** Removes each null that stands for a missing optional field, as it does for a node. */
 export function settleNulls(schema: Schema, data: unknown): void {
-  let root = roots.get(schema);
-  if (!root) {
-    root = new Place([schema]);
-    roots.set(schema, root);
+  if (Array.isArray(data) || isObject(data)) placeOf(schema).settle(data as Record<string, unknown>);
+}
+
+/** All places that only this schema describes are alike, such as the elements of an array. */
+function placeOf(schema: Schema): Place {
+  let place = places.get(schema);
+  if (!place) {
+    place = new Place([schema]);
+    places.set(schema, place);
   }
-  if (Array.isArray(data) || isObject(data)) root.settle(data as Record<string, unknown>);
+  return place;
 }
 
 /** The stored name, and then the former ones, of the field at a dotted path of the code. */
@@ -97,7 +102,8 @@ class Place {
       if (typeof value !== "object") continue;
       const inner = this.#below(shapes, key, isArray);
       if (value === null) {
-        inner.#isMissing ??= !isArray && isMissing(inner.schemas);
+        if (isArray) continue;
+        inner.#isMissing ??= isMissing(inner.schemas);
         if (inner.#isMissing) delete data[key];
       } else if (Array.isArray(value) || isObject(value)) inner.settle(value as Record<string, unknown>);
     }
@@ -107,10 +113,11 @@ class Place {
   #below(shapes: Schema[], key: string, isElement: boolean): Place {
     const known = isElement ? undefined : this.#fields.get(key);
     if (known) return known;
-    const place = new Place(shapes.flatMap((shape) => partOf(shape, key, isElement) ?? []));
+    const parts = shapes.map((shape) => partOf(shape, key, isElement)).filter((part) => part !== undefined);
+    const place = parts.length === 1 ? placeOf(parts[0] as Schema) : new Place(parts);
     const [only] = this.#shapes;
-    const isDeclared = only && this.#shapes.length === 1 && Object.hasOwn(fieldsOf(only) ?? {}, key);
-    if (isDeclared && !isElement) this.#fields.set(key, place);
+    const isDeclared = !isElement && only && this.#shapes.length === 1 && Object.hasOwn(fieldsOf(only) ?? {}, key);
+    if (isDeclared) this.#fields.set(key, place);
     return place;
   }
 }
