@@ -51,7 +51,11 @@ as_text!(bool, i32, i64, i128, u64, f64, String, Uuid, NaiveDate);
 impl Notation for Exact<Decimal> {
     fn parse(value: &Value) -> Option<Self> {
         let text = value.as_str()?;
-        Decimal::from_str_exact(text).or_else(|_| Decimal::from_scientific(text)).ok().map(Self)
+        // The type refuses a 29th decimal, even if that is a zero.
+        let is_plain_fraction = text.contains('.') && !text.contains('E');
+        let shortest = if is_plain_fraction { text.trim_end_matches('0') } else { text };
+        let exact = Decimal::from_str_exact(text).or_else(|_| Decimal::from_str_exact(shortest));
+        exact.or_else(|_| Decimal::from_scientific(text)).ok().map(Self)
     }
 
     fn show(&self) -> Value {
