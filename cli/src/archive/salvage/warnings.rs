@@ -82,7 +82,7 @@ async fn of_erasures(successor: &Client, salvage: &Salvage<'_>) -> Result<Vec<Er
 /// Names the erasures that only the replaced cluster has. The recovery has undone them, and no salvaged line repeats them.
 async fn of_undone_erasures(successors: &[Erasure], salvage: &Salvage<'_>) -> Result<(), CliError> {
     let advice = "so the new cluster may still have the values: run `tidemark erase --replay FILE --yes` there, with the record of the erasures";
-    let erasures = listed_erasures(&salvage.replaced, "replaced", &salvage.boundary, advice).await?;
+    let erasures = listed_erasures(salvage.replaced, "replaced", &salvage.boundary, advice).await?;
     let is_undone = |erasure: &&Erasure| successors.iter().all(|known| known.id != erasure.id);
     let undone = erasures.iter().filter(is_undone).map(|erasure| &erasure.id).join(", ");
     if !undone.is_empty() {
