@@ -13,7 +13,7 @@ async fn relaying(server: &NatsServer) -> (Cluster, Client, Stream) {
     create(&client, boundary("orders")).await;
     save(&client, 0..2).await;
     wait_for_events(server, 2).await;
-    let stream = jetstream::new(server.client().await).get_stream(STREAM).await.unwrap();
+    let stream = jetstream::new(server.client().await).get_stream(STREAM).await.expect("the stream exists");
     (cluster, client, stream)
 }
 
@@ -28,21 +28,28 @@ async fn until_stopped(client: &Client, why: &str) {
 async fn with_intruder(server: &NatsServer) -> (Cluster, Stream) {
     let (mut cluster, client, stream) = relaying(server).await;
     let context = jetstream::new(server.client().await);
-    context.publish(OTHER_SUBJECT, "{}".into()).await.unwrap().await.unwrap();
+    context.publish(OTHER_SUBJECT, "{}".into()).await.expect("sent").await.expect("stored");
     save(&client, 2..4).await;
     until_stopped(&client, "message 3 ").await;
 
-    let last = client.get_events(everything("orders")).await.unwrap().events[3].position.unwrap();
-    let earlier = stream.get_raw_message(2).await.unwrap().headers;
-    let incarnation = earlier.get("Tidemark-Position").unwrap().as_str().split('/').next().unwrap();
+    let events = client.get_events(everything("orders")).await.expect("read").events;
+    let last = events[3].position.expect("an event has a position");
+    let earlier = stream.get_raw_message(2).await.expect("it is there").headers;
+    let header = |name: &str| earlier.get(name).expect("the relay sets it");
+    let (incarnation, _) = header("Tidemark-Position").as_str().split_once('/').expect("it has parts");
     let position = format!("{incarnation}/{}/{}", last.commit_position, last.prepare_position);
     let mut headers = async_nats::HeaderMap::new();
     headers.insert("Tidemark-Position", position.as_str());
     for name in ["Tidemark-Cluster", "Tidemark-Epoch"] {
-        headers.insert(name, earlier.get(name).unwrap().clone());
+        headers.insert(name, header(name).clone());
     }
     cluster.stop_node(0).await;
-    context.publish_with_headers(OTHER_SUBJECT, headers, "{}".into()).await.unwrap().await.unwrap();
+    context
+        .publish_with_headers(OTHER_SUBJECT, headers, "{}".into())
+        .await
+        .expect("sent")
+        .await
+        .expect("stored");
     (cluster, stream)
 }
 

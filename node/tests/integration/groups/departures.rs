@@ -172,7 +172,7 @@ async fn until_timeouts(groups: &GroupsClient<Channel>) {
 }
 
 async fn say(worker: &mut Consumer, delivery: &v1::Delivery, verdict: settle_request::Verdict) {
-    worker.settle(std::slice::from_ref(delivery), verdict).await.unwrap();
+    worker.settle(std::slice::from_ref(delivery), verdict).await.expect("it is answered");
 }
 
 const MORE_TIME: settle_request::Verdict = settle_request::Verdict::Extend(v1::Extend {});
