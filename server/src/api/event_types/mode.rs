@@ -117,8 +117,8 @@ impl Api {
 }
 
 fn check(row: &SchemasRow, census: &Census, subject: &Subject, may_read: bool) -> Result<(), ApiError> {
-    let unknown_to = |row| BTreeSet::from_iter(for_names(row, |_| true).unknown_in(census));
-    let mut unknown = unknown_to(row);
+    let schemas = for_names(row, |_| true);
+    let mut unknown = BTreeSet::from_iter(schemas.unknown_in(census));
     let (field, has) = match subject {
         Subject::Mode if census.unlisted > 0 => {
             return Err(ApiError::invalid(
@@ -128,8 +128,9 @@ fn check(row: &SchemasRow, census: &Census, subject: &Subject, may_read: bool) -
         }
         Subject::Mode => ("mode", "no schema has"),
         Subject::Withdrawal(before) => {
-            unknown = &unknown - &unknown_to(before);
-            let unlinked = for_names(row, |_| true).unlinked_in(&for_names(before, |_| true), census);
+            let earlier = for_names(before, |_| true);
+            unknown = &unknown - &BTreeSet::from_iter(earlier.unknown_in(census));
+            let unlinked = schemas.unlinked_in(&earlier, census);
             unknown.extend(unlinked.into_iter().map(|(event_type, name)| (event_type, Some(name))));
             ("withdraw", "no other schema has")
         }
