@@ -2071,9 +2071,9 @@ type ConsumeOpen struct {
 	// If the group has another query than `create`, first change it as ChangeGroupQuery does without `confirm`, and with its
 	// permission. Do not set it when you reconnect, or the consumers of two releases would undo each other's change.
 	ChangeQuery bool `protobuf:"varint,7,opt,name=change_query,json=changeQuery,proto3" json:"change_query,omitempty"`
-	// Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. In an ordered
-	// group, the new stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
-	// A worker must settle every delivery, also one that has timed out: until then, this stream does not get that event again.
+	// Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. The new
+	// stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
+	// A worker must settle every delivery, also one that has timed out: until then, it does not get that event again.
 	WorkerId []byte `protobuf:"bytes,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	// Compare the group with `create`, but do not create it. That always holds for a caller without the permission MANAGE.
 	// A leader below feature level 31 ignores it.

@@ -30,6 +30,9 @@ pub(super) type ConsumerId = u64;
 /// Tells running workers apart, across their streams.
 pub(super) type WorkerId = [u8; 16];
 
+/// Deliveries, as the attempt of each event.
+pub(super) type Attempts = BTreeMap<Position, u32>;
+
 /// Stands for a value of the field that orders a group.
 pub(super) type Key = [u8; 16];
 
@@ -98,8 +101,8 @@ pub(super) struct DeliveryTracker {
     consumers: BTreeMap<ConsumerId, BTreeSet<Position>>,
     /// Consumers that have lost their streams, and may still be working.
     absent: BTreeSet<ConsumerId>,
-    /// The events that have timed out at each consumer, and with which it may still be busy. Any of their handlers may have hung it.
-    unanswered: BTreeMap<ConsumerId, BTreeSet<Position>>,
+    /// The deliveries that each consumer has lost without a verdict. Their handlers may still run, and any of them may hang or crash it.
+    unanswered: BTreeMap<ConsumerId, Attempts>,
     lines: BTreeMap<Key, KeyQueue>,
     skipped: Skipped,
     /// Events that may expire, unless they are busy.

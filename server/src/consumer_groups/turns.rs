@@ -4,7 +4,7 @@
 //! another one could handle. So while another consumer works, an event does not return to the consumer at which it has
 //! just timed out, and a consumer that hangs gets only one new event at a time, with which it can show that it is back.
 //!
-//! A worker never gets an event again before its verdict on the delivery that has timed out. It would otherwise wake up to a queue of
+//! A worker never gets an event again before its verdict on a delivery that it has lost. It would otherwise wake up to a queue of
 //! copies, and hang on them while it holds other events.
 //!
 //! An event that may have crashed a consumer goes to one that has no other, and gets no other meanwhile.
@@ -76,7 +76,7 @@ impl Turns<'_> {
     }
 
     /// Whether the examiner `id` can take the suspect at `position` now. A last attempt also waits for a worker's handlers that have
-    /// timed out. It would otherwise have company, and be repeated without end.
+    /// lost their deliveries. It would otherwise have company, and be repeated without end.
     fn can_examine(&self, id: ConsumerId, position: Position) -> bool {
         let consumer = &self.consumers[&id];
         let has_late_handlers = consumer.is_worker && self.tracker.unanswered_by(id).is_some();
@@ -86,7 +86,8 @@ impl Turns<'_> {
     }
 
     fn owes_answer(&self, id: ConsumerId, position: Position) -> bool {
-        let is_unanswered = self.tracker.unanswered_by(id).is_some_and(|events| events.contains(&position));
+        let is_unanswered =
+            self.tracker.unanswered_by(id).is_some_and(|events| events.contains_key(&position));
         is_unanswered && self.consumers[&id].is_worker
     }
 

@@ -1091,9 +1091,9 @@ export type ConsumeOpen = Message<"tidemark.v1.ConsumeOpen"> & {
   changeQuery: boolean;
 
   /**
-   * Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. In an ordered
-   * group, the new stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
-   * A worker must settle every delivery, also one that has timed out: until then, this stream does not get that event again.
+   * Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. The new
+   * stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
+   * A worker must settle every delivery, also one that has timed out: until then, it does not get that event again.
    *
    * @generated from field: bytes worker_id = 8;
    */

@@ -171,6 +171,10 @@ async fn until_timeouts(groups: &GroupsClient<Channel>) {
     wait_until("none is held", async || billing_now(groups).await.in_flight == 0).await;
 }
 
+async fn until_parked(groups: &GroupsClient<Channel>, count: u64) {
+    wait_until("it is parked", async || billing_now(groups).await.parked == count).await;
+}
+
 async fn say(worker: &mut Consumer, delivery: &v1::Delivery, verdict: settle_request::Verdict) {
     worker.settle(std::slice::from_ref(delivery), verdict).await.expect("it is answered");
 }
@@ -214,7 +218,7 @@ async fn no_event_is_parked_for_a_timeout_while_an_earlier_handler_of_its_worker
             waking = worker(&mut groups, 9).await;
             blocking = soon(&mut waking).await;
         }
-        wait_until("it is parked", async || billing_now(&groups).await.parked == 1).await;
+        until_parked(&groups, 1).await;
         say(&mut waking, &blocking, MORE_TIME).await;
 
         save(&client, [1]).await;
@@ -223,6 +227,57 @@ async fn no_event_is_parked_for_a_timeout_while_an_earlier_handler_of_its_worker
         assert_eq!(waking.ack(&innocent).await, Ok(SettleResult::Done), "reconnects: {reconnects}");
         assert_eq!(billing_now(&groups).await.parked, 1);
     }
+}
+
+/// The node forgot a handler with its stream. When that handler blocked its worker, the event on the next stream was parked.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_event_is_parked_while_a_handler_of_an_earlier_stream_runs() {
+    let unordered = v1::GroupDefinition { ack_timeout_ms: 1_000, ..billing() };
+    for definition in [unordered, by_customer(1_000)] {
+        for ending in ["after the timeout", "before the timeout", "unnoticed"] {
+            let (_cluster, client, mut groups) = one_node().await;
+            create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ..definition.clone() }).await;
+            save(&client, [0]).await;
+            let mut earlier = worker(&mut groups, 1).await;
+            soon(&mut earlier).await;
+            if ending == "before the timeout" {
+                drop(earlier);
+                until_parked(&groups, 1).await;
+            } else {
+                until_parked(&groups, 1).await;
+                if ending == "after the timeout" {
+                    drop(earlier);
+                    until_consumers(&groups, 0).await;
+                }
+            }
+
+            let mut later = worker(&mut groups, 9).await;
+            let blocking = soon(&mut later).await;
+            assert_eq!((blocking.is_carried_over, blocking.attempt), (true, 1), "{ending}");
+            save(&client, [1]).await;
+            soon(&mut later).await;
+            until_timeouts(&groups).await;
+            assert_eq!(billing_now(&groups).await.parked, 1, "{ending}");
+        }
+    }
+}
+
+/// The verdict on an event of an earlier stream ends the excuse, so that an event that blocks its worker is still parked.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_event_is_parked_for_its_timeout_after_the_handler_of_an_earlier_stream_has_ended() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ack_timeout_ms: 1_000, ..billing() })
+        .await;
+    save(&client, [0]).await;
+    soon(&mut worker(&mut groups, 1).await).await;
+    until_parked(&groups, 1).await;
+
+    let mut later = worker(&mut groups, 9).await;
+    let ended = soon(&mut later).await;
+    say(&mut later, &ended, settle_request::Verdict::Nack(v1::Nack::default())).await;
+    save(&client, [1]).await;
+    soon(&mut later).await;
+    until_parked(&groups, 2).await;
 }
 
 /// The value timed out on the lost stream, and went to another worker while its handler ran.
@@ -270,11 +325,18 @@ async fn the_events_of_a_worker_that_comes_back_are_no_suspects() {
     let (_cluster, client, mut groups) = one_node().await;
     create_group(&mut groups, v1::GroupDefinition { ack_timeout_ms: HOUR_MS, ..billing() }).await;
     save(&client, 0..2).await;
-    for attempt in [1, 2] {
-        let mut stream = worker(&mut groups, 2).await;
-        for _ in 0..2 {
-            assert_eq!(soon(&mut stream).await.attempt, attempt);
-        }
+    let mut broken = worker(&mut groups, 2).await;
+    for _ in 0..2 {
+        assert_eq!(soon(&mut broken).await.attempt, 1);
+    }
+    drop(broken);
+
+    let mut next = worker(&mut groups, 2).await;
+    let lost = [soon(&mut next).await, soon(&mut next).await];
+    assert!(lost.iter().all(|delivery| delivery.is_carried_over));
+    next.settle(&lost, settle_request::Verdict::Nack(v1::Nack::default())).await.unwrap();
+    for _ in 0..2 {
+        assert_eq!(soon(&mut next).await.attempt, 2);
     }
 }
 

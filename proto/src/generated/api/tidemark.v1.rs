@@ -4734,9 +4734,9 @@ pub struct ConsumeOpen {
     /// permission. Do not set it when you reconnect, or the consumers of two releases would undo each other's change.
     #[prost(bool, tag = "7")]
     pub change_query: bool,
-    /// Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. In an ordered
-    /// group, the new stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
-    /// A worker must settle every delivery, also one that has timed out: until then, this stream does not get that event again.
+    /// Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. The new
+    /// stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
+    /// A worker must settle every delivery, also one that has timed out: until then, it does not get that event again.
     #[prost(bytes = "bytes", tag = "8")]
     pub worker_id: ::prost::bytes::Bytes,
     /// Compare the group with `create`, but do not create it. That always holds for a caller without the permission MANAGE.

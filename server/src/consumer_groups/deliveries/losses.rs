@@ -1,11 +1,9 @@
 //! Deliveries that end without a verdict. A crash or a hang hits all events of a consumer, so it parks none that had company (ADR 066).
 
-use std::collections::BTreeSet;
-
 use tidemark_state_machine::seeded;
 use tidemark_storage::Position;
 
-use super::{ConsumerId, DeliveryTracker, NOBODY, State, WorkerId};
+use super::{Attempts, ConsumerId, DeliveryTracker, NOBODY, State, WorkerId};
 
 /// Why a delivery has ended without a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +40,7 @@ impl DeliveryTracker {
         let open = self.open.get(&position)?;
         let attempt = open.attempts + 1;
         let blames_all = seeded!(CrashBlamesAll);
-        let may_hang = loss == Loss::Timeout && !open.is_tag_unsent && !blames_all;
+        let may_still_run = !open.is_tag_unsent && !blames_all;
         let is_excused = open.had_company && self.is_at_last_attempt(position) && !blames_all;
         self.change(position, |open| {
             open.is_suspect |= (is_excused || loss != Loss::Timeout) && !blames_all;
@@ -62,13 +60,13 @@ impl DeliveryTracker {
                 open.state = State::Settling { by: NOBODY };
             }
         });
-        if let Some(holder) = holder.filter(|_| may_hang) {
-            self.unanswered.entry(holder).or_default().insert(position);
+        if let Some(holder) = holder.filter(|_| may_still_run) {
+            self.unanswered.entry(holder).or_default().insert(position, attempt);
         }
         (!is_excused).then_some(attempt)
     }
 
-    /// Notes that none of the events that have timed out at `consumer` makes it hang.
+    /// Stops waiting for the verdicts of `consumer` on the deliveries that it has lost.
     pub(in crate::consumer_groups) fn forget_unanswered(&mut self, consumer: ConsumerId) {
         self.unanswered.remove(&consumer);
     }
@@ -82,17 +80,30 @@ impl DeliveryTracker {
         }
     }
 
-    /// The events that have timed out at `consumer`, and with which it may still be busy. Nothing if there are none.
-    pub(in crate::consumer_groups) fn unanswered_by(
-        &self,
-        consumer: ConsumerId,
-    ) -> Option<&BTreeSet<Position>> {
+    /// The deliveries that `consumer` has lost, and with which it may still be busy. Nothing if there are none.
+    pub(in crate::consumer_groups) fn unanswered_by(&self, consumer: ConsumerId) -> Option<&Attempts> {
         self.unanswered.get(&consumer)
     }
 
     /// Whether `consumer` may hang on an event other than the one at `position`.
     pub(super) fn may_hang_on_another(&self, consumer: ConsumerId, position: Position) -> bool {
-        self.unanswered_by(consumer).is_some_and(|events| events.iter().any(|other| *other != position))
+        self.unanswered_by(consumer).is_some_and(|events| events.keys().any(|other| *other != position))
+    }
+
+    /// Lets the later stream `to` of a worker owe the verdicts that its earlier one owes, and returns their deliveries. An event that `to`
+    /// holds is left out, because it gets a verdict anyway.
+    pub(in crate::consumer_groups) fn pass_on_unanswered(
+        &mut self,
+        from: ConsumerId,
+        to: ConsumerId,
+    ) -> Attempts {
+        let mut owed = self.unanswered.remove(&from).unwrap_or_default();
+        owed.retain(|position, _| self.holder(*position) != Some(to));
+        if !owed.is_empty() {
+            self.add_company(to);
+            self.unanswered.entry(to).or_default().extend(&owed);
+        }
+        owed
     }
 
     /// A worker has come back, so the events that it had lost have not crashed it.
@@ -112,9 +123,9 @@ impl DeliveryTracker {
         from: ConsumerId,
         to: ConsumerId,
         now_ms: u64,
-    ) -> Vec<(Position, u32)> {
+    ) -> Attempts {
         let until_ms = now_ms.saturating_add(self.definition.ack_timeout_ms);
-        let mut passed = Vec::new();
+        let mut passed = Attempts::new();
         for position in self.events_of(from) {
             let has_company = self.add_company(to);
             self.change(position, |open| {
@@ -122,7 +133,7 @@ impl DeliveryTracker {
                 open.had_company |= has_company;
                 open.is_carried_over = true;
                 open.is_tag_unsent = false;
-                passed.push((position, open.attempts + 1));
+                passed.insert(position, open.attempts + 1);
             });
         }
         passed

@@ -376,7 +376,7 @@ fn a_last_attempt_fails_only_if_the_event_was_alone() {
 fn an_event_passes_to_a_later_stream_as_the_same_attempt_with_new_time() {
     let mut tracker = found(usual(), 1);
     tracker.deliver(at(1), 1, 0);
-    assert_eq!(tracker.pass_on(1, 2, 9_000), [(at(1), 1)]);
+    assert_eq!(tracker.pass_on(1, 2, 9_000), [(at(1), 1)].into());
     assert_eq!((tracker.held_by(2), tracker.deliverable(9)), (1, vec![]));
     assert_eq!(tracker.expire(38_999), []);
     assert_eq!(tracker.expire(39_000), [(at(1), 1)]);

@@ -2,19 +2,24 @@
 //!
 //! **Invariant**: in an ordered group, the end of a stream frees no event, because its handler may still be running.
 
+use std::collections::BTreeSet;
+
 use tidemark_proto::v1;
 use tidemark_state_machine::seeded;
 use tidemark_storage::Position;
 
 use super::{Conduct, Consumer, Dispatcher, messages::CREDIT_MAX};
 use crate::{
-    consumer_groups::deliveries::{ConsumerId, Loss, WorkerId},
+    consumer_groups::deliveries::{Attempts, ConsumerId, Loss, WorkerId},
     convert::position_to_message,
 };
 
 const DISCONNECTED: &str = "its consumer was disconnected";
 
-/// What is remembered of a consumer for as long as it is connected or holds events.
+/// The most lost deliveries that are remembered of workers without a stream. Those that have crashed never come back.
+const REMEMBERED_MAX: usize = 10_000;
+
+/// What is remembered of a consumer for as long as it is connected, holds events or owes verdicts.
 pub(super) struct Origin {
     worker_id: Option<WorkerId>,
     /// It was stopping when its stream ended, so it may never have seen some of its events.
@@ -29,24 +34,23 @@ impl Dispatcher {
         self.origins.insert(id, Origin { worker_id, was_leaving: false });
         if self.order.is_none() {
             worker_id.into_iter().for_each(|worker_id| self.tracker.acquit(worker_id));
-            return;
         }
-        // The worker has given up its earlier streams, even if this node has not noticed. Only one that is leaving may still be in use.
-        for earlier in earlier_streams {
-            if self.consumers.get(&earlier).is_none_or(|consumer| consumer.conduct != Conduct::Leaving) {
+        for &earlier in &earlier_streams {
+            // The worker has given up its earlier streams, even if this node has not noticed. Only one that is leaving may still be in use.
+            let is_leaving = self.consumers.get(&earlier).is_some_and(|it| it.conduct == Conduct::Leaving);
+            if self.order.is_some() && !is_leaving {
                 self.consumers.remove(&earlier);
-                self.origins.remove(&earlier);
-                self.tracker.forget_unanswered(earlier);
                 self.pass_on(earlier, id);
             }
         }
+        earlier_streams.into_iter().for_each(|earlier| self.pass_on_unanswered(earlier));
+        self.forget_departed();
     }
 
     /// The stream of a consumer has ended.
     pub(super) fn leave(&mut self, id: ConsumerId) {
         let was_leaving =
             self.consumers.remove(&id).is_some_and(|consumer| consumer.conduct == Conduct::Leaving);
-        self.tracker.forget_unanswered(id);
         let Some(origin) = self.origins.get_mut(&id) else { return };
         origin.was_leaving = was_leaving;
         let worker_id = origin.worker_id;
@@ -66,7 +70,8 @@ impl Dispatcher {
             }
             successor.and(worker_id).into_iter().for_each(|worker_id| self.tracker.acquit(worker_id));
         }
-        self.origins.retain(|id, _| self.consumers.contains_key(id) || self.tracker.held_by(*id) > 0);
+        self.pass_on_unanswered(id);
+        self.forget_departed();
     }
 
     /// The newest open stream of the same worker, if that is younger than `id`.
@@ -82,19 +87,55 @@ impl Dispatcher {
         own.map(|(id, _)| *id).collect()
     }
 
-    /// Lets the later stream `to` of a worker hold the events of its earlier one, and sends it their tags.
+    /// Lets the later stream `to` of a worker hold the events of its earlier one.
     fn pass_on(&mut self, from: ConsumerId, to: ConsumerId) {
-        let Some(consumer) = self.consumers.get(&to) else { return };
         let passed = self.tracker.pass_on(from, to, self.clock.now_ms());
-        let deliveries = Vec::from_iter(passed.iter().map(|&(position, attempt)| v1::Delivery {
+        if !self.send_tags(to, &passed) {
+            // These events will time out.
+            passed.keys().for_each(|position| self.tracker.note_unsent_tag(*position));
+        }
+    }
+
+    /// Asks the newest stream of a worker for the verdicts that its earlier stream `from` owes. Those handlers may still run, and no
+    /// other event is to be parked for what they do.
+    fn pass_on_unanswered(&mut self, from: ConsumerId) {
+        let Some(to) = self.successor_of(from) else { return };
+        let owed = self.tracker.pass_on_unanswered(from, to);
+        if !self.send_tags(to, &owed) {
+            // Without the tags no verdict can come.
+            owed.keys().for_each(|position| self.tracker.note_answer(to, *position));
+        }
+    }
+
+    /// Sends a stream its own tags for deliveries of an earlier one. Returns false if the worker reads nothing.
+    fn send_tags(&self, to: ConsumerId, attempts: &Attempts) -> bool {
+        let Some(consumer) = self.consumers.get(&to) else { return false };
+        let deliveries = Vec::from_iter(attempts.iter().map(|(&position, &attempt)| v1::Delivery {
             event: Some(v1::Event { position: Some(position_to_message(position)), ..Default::default() }),
             delivery_tag: consumer.tags.tag(position),
             attempt,
             is_carried_over: true,
         }));
-        if !deliveries.is_empty() && consumer.deliveries.try_send(deliveries).is_err() {
-            // The worker reads nothing, so these events will time out.
-            passed.iter().for_each(|(position, _)| self.tracker.note_unsent_tag(*position));
+        deliveries.is_empty() || consumer.deliveries.try_send(deliveries).is_ok()
+    }
+
+    /// Forgets the ended streams that hold nothing, except the newest ones whose workers may come back and owe verdicts.
+    fn forget_departed(&mut self) {
+        let mut remembered = 0;
+        let mut forgotten = Vec::new();
+        for (&id, origin) in self.origins.iter().rev() {
+            if self.consumers.contains_key(&id) || self.tracker.held_by(id) > 0 {
+                continue;
+            }
+            let owed = origin.worker_id.and(self.tracker.unanswered_by(id)).map_or(0, Attempts::len);
+            if owed == 0 || remembered >= REMEMBERED_MAX {
+                forgotten.push(id);
+            }
+            remembered += owed;
+        }
+        for id in forgotten {
+            self.origins.remove(&id);
+            self.tracker.forget_unanswered(id);
         }
     }
 
@@ -108,7 +149,9 @@ impl Dispatcher {
                 }
             }
         }
+        let mut holders = BTreeSet::new();
         for (position, holder) in self.tracker.overdue(now_ms) {
+            holders.insert(holder);
             if let Some(consumer) = self.consumers.get_mut(&holder) {
                 consumer.conduct = Conduct::Silent;
                 self.lose(position, Loss::Timeout, None, "it was not acknowledged in time");
@@ -119,6 +162,7 @@ impl Dispatcher {
                 self.lose(position, Loss::Crash(None), Some(0), DISCONNECTED);
             }
         }
+        holders.into_iter().for_each(|holder| self.pass_on_unanswered(holder));
     }
 
     /// Notes that a consumer has spoken, with verdicts on `deliveries` or on none. A worker gives one whenever a handler ends, and may hang

@@ -47,7 +47,7 @@ pub(in crate::consumer_groups) struct Consumer {
     pub(in crate::consumer_groups) tags: Arc<DeliveryTags>,
     pub(in crate::consumer_groups) deliveries: mpsc::Sender<Vec<v1::Delivery>>,
     pub(in crate::consumer_groups) conduct: Conduct,
-    /// It has a worker id, and so settles or extends every delivery that it gets.
+    /// It has a worker id, and so gives a verdict on every delivery that it gets.
     pub(in crate::consumer_groups) is_worker: bool,
     /// It has spoken lately, and counts as working until then even without credit or events.
     pub(in crate::consumer_groups) active_until_ms: u64,
