@@ -1,10 +1,12 @@
-// Finds the nulls that a schema would turn into 1970, 0, false or "null".
+// Finds the nulls that a schema would turn into 1970, 0, false or "null", or for which a union would take another option.
 //
 // The decoded value does not tell whether the application has chosen its 0, so the data is followed through the parts
 // of the schema beforehand. That search yields no value: a reader's value always comes from the schema itself.
 
 import { type Collection, hasChosenValue, type Layout, layoutOf, type Union } from "./layout.js";
+import { settleNulls } from "./nulls.js";
 import { Probe, resultOf, syncOnly } from "./probe.js";
+import { remembered } from "./remembered.js";
 import type { Schema } from "./schema-parts.js";
 
 /** Tells a null from the same letters in a text, unless that text looks like JSON. */
@@ -22,13 +24,12 @@ interface Place {
   field: Schema;
 }
 
-interface CoercedNull extends Place {
+interface CoercedNull {
+  path: string[];
+  /** As in `Place`. Nothing if the field is known to be optional. */
+  field?: Schema;
   coercion: string;
 }
-
-const coercing = new WeakMap<Schema, boolean>();
-const coercingKeys = new WeakMap<Collection, string[]>();
-const soleOptions = new WeakMap<Union, Map<unknown, Schema>>();
 
 /** Removes from `data` each null that an optional field would coerce, and throws if any other would be coerced. */
 export function refuseCoercedNulls(schema: Schema, data: unknown, hasRemoved = false): void | Promise<void> {
@@ -49,6 +50,7 @@ export function refuseCoercedNulls(schema: Schema, data: unknown, hasRemoved = f
 function parentIfMissing(data: unknown, { path, field, coercion }: CoercedNull): Record<string, unknown> {
   const parent = path.slice(0, -1).reduce((value, key) => Object(value)[key], data);
   if (isPlainObject(parent) && path.length > 0 && parent[path.at(-1) as string] === null) {
+    if (!field) return parent;
     const missing = syncOnly(new Probe(field, []).read(undefined));
     if (hasChosenValue(field) || (typeof missing === "object" && missing.value === undefined)) return parent;
   }
@@ -95,7 +97,7 @@ class Search {
         if (this.isSuspect(value)) this.#visitSteps(layout.steps, value, place);
         break;
       case "union":
-        if (this.isSuspect(value)) this.#visitUnion(layout, value, place);
+        if (this.isSuspect(value)) this.#visitUnion(schema, layout, value, place);
         break;
       case "chosen":
         if (this.isSuspect(value)) this.#after(layout.choose(value), (inner) => this.#visit(inner, value, place));
@@ -121,10 +123,14 @@ class Search {
     });
   }
 
-  #visitUnion(union: Union, value: unknown, place: Place): void {
+  #visitUnion(schema: Schema, union: Union, value: unknown, place: Place): void {
     const { options, discriminator } = union;
     if (discriminator === undefined) {
-      this.#visitFirstAccepting(options, value, place);
+      // Behind a function of the application, an optional field still has its null. Its option would lose to a laxer one.
+      const missing: string[][] = [];
+      settleNulls(schema, copyOf(value), missing);
+      for (const path of missing) this.#found.push({ path: [...place.path, ...path], coercion: "a union" });
+      if (missing.length === 0) this.#visitFirstAccepting(options, value, place);
       return;
     }
     const candidates = candidatesOf(union, discriminator, value);
@@ -155,22 +161,19 @@ class Search {
 
 /** The named members that may reach a coercion. Most objects have few of them, so their other members are not listed. */
 function coercingMembersOf(layout: Collection, value: unknown): [string, unknown][] {
-  let keys = coercingKeys.get(layout);
-  if (!keys) {
-    keys = Object.entries(layout.named).flatMap(([key, field]) => (mayCoerce(field) ? [key] : []));
-    coercingKeys.set(layout, keys);
-  }
   if (typeof value !== "object" || value === null) return [];
-  return keys.map((key) => [key, Object(value)[key]]);
+  return coercingKeysOf(layout).map((key) => [key, Object(value)[key]]);
 }
+
+const coercingKeysOf = remembered(({ named }: Collection) =>
+  Object.entries(named).flatMap(([key, field]) => (mayCoerce(field) ? [key] : [])),
+);
+
+const soleOptionsOf = remembered((_: Union) => new Map<unknown, Schema>());
 
 /** The options that may accept the value. Trying them is slow, so a discriminator that picks one option is remembered. */
 function candidatesOf(union: Union, discriminator: string, value: unknown): Schema[] {
-  let known = soleOptions.get(union);
-  if (!known) {
-    known = new Map();
-    soleOptions.set(union, known);
-  }
+  const known = soleOptionsOf(union);
   const tag: unknown = Object(value)[discriminator];
   const sole = known.get(tag);
   if (sole) return [sole];
@@ -186,24 +189,21 @@ function mayAccept(option: Schema, discriminator: string, value: unknown): boole
   return !field || syncOnly(new Probe(field, []).read(Object(value)[discriminator])) !== "rejected";
 }
 
-/** Whether there may be a coercion at any depth of the schema. */
-function mayCoerce(schema: Schema): boolean {
-  let known = coercing.get(schema);
-  if (known === undefined) {
-    known = reachesCoercion(schema);
-    coercing.set(schema, known);
-  }
-  return known;
-}
-
-function reachesCoercion(schema: Schema): boolean {
+/** Whether there may be a coercion, or a union that chooses among objects by trying them, at any depth of the schema. */
+const mayCoerce = remembered((schema: Schema): boolean => {
   const reached = new Set([schema]);
   for (const one of reached) {
     const layout = layoutOf(one);
     if (layout.kind === "coercion" || layout.kind === "chosen" || reached.size > PARTS_MAX) return true;
+    if (triesObjects(layout)) return true;
     for (const part of partsOf(layout)) reached.add(part);
   }
   return false;
+});
+
+function triesObjects(layout: Layout): boolean {
+  if (layout.kind !== "union" || layout.discriminator !== undefined) return false;
+  return layout.options.some((option) => layoutOf(option).kind !== "opaque");
 }
 
 function partsOf(layout: Layout): Schema[] {

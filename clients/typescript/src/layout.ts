@@ -1,13 +1,16 @@
 // Describes how a schema of Zod or Valibot hands its input on to its parts, in the same terms for each library.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import type { Schema } from "./schema-parts.js";
+import { remembered } from "./remembered.js";
+import { choicesOf, type Schema } from "./schema-parts.js";
 
 /** An object, a record, a tuple, an array, a set or a map. `rest` gets whatever `named` has no schema for. */
 export interface Collection {
   kind: "collection";
   named: Record<string, Schema>;
   rest: Schema | undefined;
+  /** It takes an array. */
+  isList: boolean;
 }
 
 /** The first option that accepts the input gets it. */
@@ -58,6 +61,10 @@ interface ZodDefinition {
   rest?: Schema | null;
   element?: Schema;
   valueType?: Schema;
+  /** Of a literal or an enum. */
+  values?: unknown[];
+  value?: unknown;
+  entries?: object;
 }
 
 /** A schema or an action. */
@@ -77,21 +84,35 @@ interface ValibotPart extends Schema {
 }
 
 /** The actions of Valibot that make another value of null, as `z.coerce` does. */
-export const CONVERSIONS: unknown[] = ["to_date", "to_number", "to_string", "to_boolean"];
+const CONVERSIONS: unknown[] = ["to_date", "to_number", "to_string", "to_boolean"];
 
 const OPAQUE: Layout = { kind: "opaque" };
 
-const layouts = new WeakMap<Schema, Layout>();
+/** The steps that `valibotStep` has made of such actions. */
+const conversions = new WeakSet<Schema>();
 
-export function layoutOf(schema: Schema): Layout {
-  let layout = layouts.get(schema);
-  if (!layout) {
-    const definition = zodDefinitionOf(schema);
-    if (definition) layout = zodLayout(definition);
-    else layout = "~run" in schema ? valibotLayout(schema as ValibotPart) : OPAQUE;
-    layouts.set(schema, layout);
-  }
-  return layout;
+export const layoutOf = remembered((schema: Schema): Layout => {
+  if (conversions.has(schema)) return { kind: "coercion", name: "its schema" };
+  const definition = zodDefinitionOf(schema);
+  if (definition) return zodLayout(definition);
+  return "~run" in schema ? valibotLayout(schema as ValibotPart) : OPAQUE;
+});
+
+/** The values of a literal or an enum. */
+export function listedValuesOf(schema: Schema): unknown[] | undefined {
+  const definition = zodDefinitionOf(schema);
+  if (!definition) return ["literal", "enum", "picklist"].includes(String(schema.type)) ? choicesOf(schema) : undefined;
+  const { type, typeName, values, value, entries } = definition;
+  if (type === "literal" || typeName === "ZodEnum") return values;
+  if (type === "enum") return Object.values(entries ?? {});
+  return typeName === "ZodLiteral" ? [value] : undefined;
+}
+
+/** The function of a bare `z.transform`, as a schema. Zod itself would turn an exception of it into a promise. */
+export function bareTransformOf(schema: Schema): Schema | undefined {
+  const { type, innerType, transform } = zodDefinitionOf(schema) ?? {};
+  if (innerType && (type === "optional" || type === "readonly")) return bareTransformOf(innerType);
+  return transform && type === "transform" ? zodStep(transform) : undefined;
 }
 
 /** With `catch` or `fallback`, the application has chosen a value for whatever cannot be read. */
@@ -120,7 +141,8 @@ function zodLayout(definition: ZodDefinition): Layout {
   }
   const element = typeName === "ZodArray" ? (type as Schema) : definition.element;
   const named = typeof shape === "function" ? shape() : (shape ?? definition.items);
-  return collection(named, definition.catchall ?? definition.rest ?? element ?? definition.valueType);
+  const rest = definition.catchall ?? definition.rest ?? element ?? definition.valueType;
+  return collection(named, rest, Boolean(element ?? definition.items));
 }
 
 function valibotLayout(schema: ValibotPart): Layout {
@@ -133,11 +155,17 @@ function valibotLayout(schema: ValibotPart): Layout {
   if (options && type === "intersect") return { kind: "shared", parts: options };
   if (options && type === "union") return { kind: "union", options, discriminator: undefined };
   if (options && type === "variant") return { kind: "union", options, discriminator: String(key) };
-  return collection(schema.entries ?? schema.items, schema.rest ?? schema.item ?? schema.value);
+  const rest = schema.rest ?? schema.item ?? schema.value;
+  return collection(schema.entries ?? schema.items, rest, Boolean(schema.item ?? schema.items));
 }
 
-function collection(named: Record<string, Schema> | Schema[] | undefined, rest: Schema | undefined): Layout {
-  return named || rest ? { kind: "collection", named: Object.fromEntries(Object.entries(named ?? {})), rest } : OPAQUE;
+function collection(
+  named: Record<string, Schema> | Schema[] | undefined,
+  rest: Schema | undefined,
+  isList: boolean,
+): Layout {
+  if (!named && !rest) return OPAQUE;
+  return { kind: "collection", named: Object.fromEntries(Object.entries(named ?? {})), rest, isList };
 }
 
 /** A function of the application, as a schema that can be run by itself. */
@@ -152,7 +180,7 @@ function zodStep(transform: Transformation): Schema {
 function valibotStep(item: ValibotPart): Schema {
   if (item.kind === "schema") return item;
   const step = schemaOf((value) => item["~run"]({ typed: true, value }, {}));
-  if (CONVERSIONS.includes(item.type)) layouts.set(step, { kind: "coercion", name: "its schema" });
+  if (CONVERSIONS.includes(item.type)) conversions.add(step);
   return step;
 }
 

@@ -170,6 +170,41 @@ test("neither a later option nor a fallback of the whole hides a coerced null", 
   }
 });
 
+test("the null of an optional field makes no union take a laxer option", async () => {
+  const unionOf = (y) =>
+    y.union([
+      y.object({ id: y.string(), note: y.optional(y.string()), amount: y.number() }),
+      y.object({ id: y.string() }),
+    ]);
+  const stored = { id: "a", note: null, amount: 5 };
+  for (const schema of [
+    z.lazy(() => unionOf(z)),
+    z.preprocess(same, unionOf(z)),
+    z.preprocess(sameLater, unionOf(z)),
+    z.object({}).and(unionOf(z)),
+    z3.lazy(() => unionOf(z3)),
+    z3.preprocess(same, unionOf(z3)),
+    v.lazy(() => unionOf(v)),
+    v.pipe(v.unknown(), v.transform(same), unionOf(v)),
+  ]) {
+    assert.deepEqual(await read(schema, stored), { id: "a", amount: 5 });
+  }
+  const moved = z.preprocess(({ old }) => old, unionOf(z));
+  await assert.rejects(read(moved, { old: stored }), /note: is null/);
+});
+
+test("an optional field is missing below a wrapper, lazy and an intersection of Zod 3 and 4", async () => {
+  for (const y of [z, z3]) {
+    const noted = y.object({ note: y.string().optional() });
+    const nullable = y.object({ kind: y.literal("nullable"), note: y.string().nullable() });
+    const tagged = y.discriminatedUnion("kind", [nullable, noted.extend({ kind: y.literal("optional") })]);
+    for (const inner of [noted.optional(), y.lazy(() => noted), y.object({}).and(noted), noted.refine(same), tagged]) {
+      const { all } = await read(y.object({ all: y.array(inner) }), { all: [{ kind: "optional", note: null }] });
+      assert.equal(all[0].note, undefined);
+    }
+  }
+});
+
 test("a coercion does not matter in an option that is not taken", async () => {
   const numbered = z.object({ id: z.number(), at: z.coerce.date() });
   const union = z.union([numbered, z.object({ id: z.string(), at: z.coerce.date().nullable() })]);
