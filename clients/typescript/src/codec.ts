@@ -2,8 +2,8 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { refuseCoercedNulls } from "./coerced-nulls.js";
 import type { Event } from "./events.js";
+import { andThen } from "./eventually.js";
 import { parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";
 import { listed, storedSchema } from "./json-schema.js";
@@ -84,8 +84,7 @@ export class Codec {
   }
 
   #validatedWithNulls(data: unknown): object | Promise<object> {
-    settleNulls(this.schema, data);
-    return andThen(refuseCoercedNulls(this.schema, data), () => this.#validated(data));
+    return andThen(settleNulls(this.schema, data), (settled) => this.#validated(settled));
   }
 
   #validated(data: unknown): object | Promise<object> {
@@ -248,8 +247,4 @@ export function validate(
 
 function describe(issue: StandardSchemaV1.Issue): string {
   return `${pathOf(issue).map(String).join(".") || "data"}: ${issue.message}`;
-}
-
-export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U): U | Promise<U> {
-  return value instanceof Promise ? value.then(next) : next(value);
 }

@@ -1,8 +1,9 @@
 // Describes how a schema of Zod or Valibot hands its input on to its parts, in the same terms for each library.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import type { Eventually } from "./eventually.js";
 import { remembered } from "./remembered.js";
-import { choicesOf, type Schema } from "./schema-parts.js";
+import type { Schema } from "./schema-parts.js";
 
 /** An object, a record, a tuple, an array, a set or a map. `rest` gets whatever `named` has no schema for. */
 export interface Collection {
@@ -31,8 +32,8 @@ export type Layout =
   | { kind: "nullable"; inner: Schema }
   /** Each step gets the result of the one before. */
   | { kind: "pipe"; steps: Schema[] }
-  /** The `lazy` of Valibot, which may choose another schema for each input. */
-  | { kind: "chosen"; choose(input: unknown): Schema | Promise<Schema> };
+  /** The `lazy` of Valibot, which may choose another schema for each input. It chooses none if it throws. */
+  | { kind: "chosen"; choose(input: unknown): Eventually<Schema | undefined> };
 
 type Transformation = (value: unknown, context: object) => unknown;
 
@@ -61,10 +62,6 @@ interface ZodDefinition {
   rest?: Schema | null;
   element?: Schema;
   valueType?: Schema;
-  /** Of a literal or an enum. */
-  values?: unknown[];
-  value?: unknown;
-  entries?: object;
 }
 
 /** A schema or an action. */
@@ -73,7 +70,7 @@ interface ValibotPart extends Schema {
   "~run"(dataset: { typed: boolean; value: unknown }, config: object): StandardSchemaV1.Result<unknown>;
   pipe?: ValibotPart[];
   wrapped?: Schema;
-  getter?(input: unknown): Schema | Promise<Schema>;
+  getter?(input: unknown): Eventually<Schema>;
   options?: Schema[];
   key?: unknown;
   entries?: Record<string, Schema>;
@@ -98,21 +95,16 @@ export const layoutOf = remembered((schema: Schema): Layout => {
   return "~run" in schema ? valibotLayout(schema as ValibotPart) : OPAQUE;
 });
 
-/** The values of a literal or an enum. */
-export function listedValuesOf(schema: Schema): unknown[] | undefined {
-  const definition = zodDefinitionOf(schema);
-  if (!definition) return ["literal", "enum", "picklist"].includes(String(schema.type)) ? choicesOf(schema) : undefined;
-  const { type, typeName, values, value, entries } = definition;
-  if (type === "literal" || typeName === "ZodEnum") return values;
-  if (type === "enum") return Object.values(entries ?? {});
-  return typeName === "ZodLiteral" ? [value] : undefined;
-}
-
 /** The function of a bare `z.transform`, as a schema. Zod itself would turn an exception of it into a promise. */
 export function bareTransformOf(schema: Schema): Schema | undefined {
   const { type, innerType, transform } = zodDefinitionOf(schema) ?? {};
   if (innerType && (type === "optional" || type === "readonly")) return bareTransformOf(innerType);
   return transform && type === "transform" ? zodStep(transform) : undefined;
+}
+
+/** Whether an object may lack this field, although the field itself may refuse `undefined`, as `exactOptional` does. */
+export function isDeclaredOptional(schema: Schema): boolean {
+  return zodDefinitionOf(schema)?.type === "optional" || schema.type === "exact_optional";
 }
 
 /** With `catch` or `fallback`, the application has chosen a value for whatever cannot be read. */
@@ -151,12 +143,21 @@ function valibotLayout(schema: ValibotPart): Layout {
   if (pipe) return { kind: "pipe", steps: pipe.filter(({ kind }) => kind !== "metadata").map(valibotStep) };
   if (wrapped && (type === "nullable" || type === "nullish")) return { kind: "nullable", inner: wrapped };
   if (wrapped) return { kind: "shared", parts: [wrapped] };
-  if (getter) return { kind: "chosen", choose: getter };
+  if (getter) return { kind: "chosen", choose: (input) => chosenBy(getter, input) };
   if (options && type === "intersect") return { kind: "shared", parts: options };
   if (options && type === "union") return { kind: "union", options, discriminator: undefined };
   if (options && type === "variant") return { kind: "union", options, discriminator: String(key) };
   const rest = schema.rest ?? schema.item ?? schema.value;
   return collection(schema.entries ?? schema.items, rest, Boolean(schema.item ?? schema.items));
+}
+
+function chosenBy(getter: (input: unknown) => Eventually<Schema>, input: unknown): Eventually<Schema | undefined> {
+  try {
+    const chosen = getter(input);
+    return chosen instanceof Promise ? chosen.catch(() => undefined) : chosen;
+  } catch {
+    return undefined;
+  }
 }
 
 function collection(

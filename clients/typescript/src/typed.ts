@@ -2,8 +2,9 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { andThen, Codec, validate } from "./codec.js";
+import { Codec, validate } from "./codec.js";
 import { CHECK, type Event, type NewEvent } from "./events.js";
+import { andThen } from "./eventually.js";
 import { parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";
 import { tag } from "./query.js";

@@ -1,0 +1,136 @@
+// Which option of a union reads an event with a null.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import * as tm from "tidemark-client";
+import * as v from "valibot";
+import { z } from "zod";
+import { z as z3 } from "zod/v3";
+
+async function read(schema, stored, versions = {}) {
+  const held = tm.defineEvents({ Held: schema }, { Held: versions }).select();
+  return (await held.decode(new tm.Event("Held", JSON.stringify(stored)))).data;
+}
+
+const same = (value) => value;
+const inCamelCase = ({ card_no, holder_name, ...others }) => ({ ...others, cardNo: card_no, holderName: holder_name });
+
+const zodWords = (y) => ({
+  y,
+  after: (change, schema) => y.preprocess(change, schema),
+  both: (one, other) => one.and(other),
+  withDefault: (schema, value) => schema.default(value),
+  orElse: (schema, value) => schema.catch(value),
+  time: y.coerce.date(),
+});
+const LIBRARIES = {
+  "Zod 4": zodWords(z),
+  "Zod 3": zodWords(z3),
+  Valibot: {
+    y: v,
+    after: (change, schema) => v.pipe(v.unknown(), v.transform(change), schema),
+    both: (one, other) => v.intersect([one, other]),
+    withDefault: v.optional,
+    orElse: v.fallback,
+    time: v.pipe(v.unknown(), v.toDate()),
+  },
+};
+
+for (const [library, { y, after, both, withDefault, orElse, time }] of Object.entries(LIBRARIES)) {
+  const { object, union, optional, nullable, literal } = y;
+  const text = y.string();
+  const number = y.number();
+  const lax = object({ id: text });
+  const full = object({ id: text, note: optional(text), amount: number });
+  const stored = { id: "a", note: null, amount: 5 };
+
+  test(`${library}: the first option that fits without its nulls is taken`, async () => {
+    for (const options of [
+      [after(same, full), lax],
+      [y.lazy(() => full), lax],
+      [full, object({ id: text, note: nullable(text) })],
+      [full, y.record(text, y.unknown())],
+      [object({ id: number, note: nullable(text) }), full, lax],
+      [both(object({ id: literal("b") }), object({ note: nullable(text) })), both(lax, full), lax],
+    ]) {
+      assert.deepEqual(await read(union(options), stored), { id: "a", amount: 5 });
+    }
+  });
+
+  test(`${library}: an option that does not fit removes no null`, async () => {
+    const nulled = object({ id: text, note: nullable(time), amount: number });
+    for (const other of [optional(text), optional(time), withDefault(text, "none")]) {
+      for (const taker of [nulled, after(same, nulled), y.record(text, y.unknown())]) {
+        assert.deepEqual(await read(union([object({ id: number, note: other }), taker, lax]), stored), stored);
+      }
+    }
+    const payment = union([object({ cardNo: text, holderName: optional(text) }), object({ iban: text })]);
+    const transfer = { card_no: null, holder_name: null, iban: "DE1" };
+    assert.deepEqual(await read(after(inCamelCase, payment), transfer), { iban: "DE1" });
+  });
+
+  test(`${library}: a later option that loses nothing tells null from a missing field`, async () => {
+    const cleared = object({ id: text, note: y.null(), amount: number });
+    assert.deepEqual(await read(union([full, cleared]), stored), stored);
+    const narrower = object({ id: text, note: y.null() });
+    const nested = union([object({ inner: full }), object({ inner: narrower })]);
+    assert.deepEqual(await read(nested, { inner: stored }), { inner: { id: "a", amount: 5 } });
+    // The union itself would never get to the later option, and would read 1970.
+    const coercing = object({ id: text, note: optional(time), amount: number });
+    assert.deepEqual(await read(union([coercing, cleared]), stored), { id: "a", amount: 5 });
+  });
+
+  test(`${library}: a null that cannot be read is not hidden`, async () => {
+    const defaulted = object({ id: text, note: withDefault(text, "none"), amount: number });
+    for (const schema of [union([defaulted, lax]), orElse(defaulted, {})]) {
+      await assert.rejects(read(schema, stored), /note: is null/);
+    }
+    const renamed = after(inCamelCase, object({ cardNo: text, holderName: optional(text) }));
+    const card = { id: "a", card_no: "1", holder_name: null };
+    await assert.rejects(read(union([renamed, lax]), card), /holderName: is null/);
+  });
+
+  test(`${library}: the work for a recursive union does not double with each level`, async () => {
+    const depth = 12;
+    let runs = 0;
+    const counted = after((value) => {
+      runs++;
+      return value;
+    }, optional(text));
+    const node = y.lazy(() =>
+      union([
+        object({ id: counted, note: optional(text), replies: y.array(node) }),
+        object({ id: counted, note: nullable(text), replies: y.array(node), image: text }),
+      ]),
+    );
+    const thread = (level, note) => ({ id: "a", ...note, replies: level > 0 ? [thread(level - 1, note)] : [] });
+    assert.deepEqual(await read(node, thread(depth, { note: null })), thread(depth, {}));
+    assert.ok(runs < 3 * depth ** 2, `${runs} runs`);
+  });
+
+  test(`${library}: the result of an upcast is not changed`, async () => {
+    const inner = Object.freeze({ ...stored });
+    const upcast = (data) => ({ inner, ...data });
+    assert.deepEqual(await read(object({ inner: full }), {}, { upcast }), { inner: { id: "a", amount: 5 } });
+  });
+}
+
+test("a field that refuses `undefined`, or makes null of it, may still be missing", async () => {
+  const stored = { note: null, amount: 5 };
+  for (const y of [z, v]) {
+    const exact = y.object({ note: y.exactOptional(y.string()), amount: y.number() });
+    assert.deepEqual(await read(y.union([exact, y.object({})]), stored), { amount: 5 });
+  }
+  const note = z.optional(z.string()).transform((value) => value ?? null);
+  assert.deepEqual(await read(z.union([z.object({ note, amount: z.number() }), z.object({})]), stored), stored);
+});
+
+test("an asynchronous optional field is missing", async () => {
+  const note = z.optional(z.string()).refine(async () => true);
+  assert.deepEqual(await read(z.object({ note }), { note: null }), {});
+});
+
+test("the getter of Valibot's lazy need not know null", async () => {
+  const byLength = v.lazy((input) => (input.length > 3 ? v.string() : v.never()));
+  assert.deepEqual(await read(v.object({ note: v.optional(byLength) }), { note: null }), {});
+});
