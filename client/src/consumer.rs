@@ -93,7 +93,13 @@ impl Client {
     ///
     /// Without a group the cluster stores no progress. On another node the consumer continues after the last event that
     /// it returned; if there is none yet, it starts at `after_position` or with new events.
+    ///
+    /// `worker_id` is ignored: a stream that has one gets deliveries without data, which only a [`Worker`](crate::Worker) answers.
     pub fn consume(&self, open: v1::ConsumeOpen) -> Consumer {
+        self.open_consumer(v1::ConsumeOpen { worker_id: Default::default(), ..open })
+    }
+
+    pub(crate) fn open_consumer(&self, open: v1::ConsumeOpen) -> Consumer {
         let inbox = Arc::new(Inbox::new(open.credit));
         Consumer { client: self.clone(), open, inbox, running: None }
     }

@@ -128,9 +128,10 @@ impl Inbox {
         Some(Ok(delivery))
     }
 
-    /// The events that have arrived and that the application has not taken.
+    /// The events that have arrived and that the application has not taken. It may still be handling those that were carried over.
     pub(crate) fn take_all(&self) -> VecDeque<Delivery> {
         let mut state = self.state.lock();
+        state.events.retain(|event| !event.is_carried_over);
         state.credit -= state.events.len() as u32;
         std::mem::take(&mut state.events)
     }

@@ -272,7 +272,7 @@ impl Worker {
             let handler = Arc::clone(&handler);
             context.unwrap_or_default().scope(async move { handler(work).await })
         };
-        let consumer = self.client.consume(self.open);
+        let consumer = self.client.open_consumer(self.open);
         let mut worker_loop = WorkerLoop::new(consumer, handler, self.concurrency as usize, self.limit);
         let ended = worker_loop.work(self.stop).await;
         let summary = worker_loop.finish(Instant::now() + self.grace).await;

@@ -1,6 +1,7 @@
 //! Consumer groups on real nodes, over the wire: every event is settled once, whatever happens to consumers and leaders.
 
 mod departures;
+mod late_handlers;
 mod restarts;
 mod retention;
 mod setbacks;

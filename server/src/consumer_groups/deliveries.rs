@@ -7,6 +7,7 @@
 mod advances;
 mod deferred;
 mod doubted;
+mod late_verdicts;
 mod losses;
 mod open;
 mod skipped;
@@ -288,8 +289,7 @@ impl DeliveryTracker {
     /// The next events that can be delivered now, those first that were delivered before.
     pub(super) fn offered(&self) -> impl Iterator<Item = Position> {
         let fresh = self.fresh.iter().take(if self.has_room() { OFFERED_MAX } else { 0 });
-        let suspects = self.suspects.iter().take(SUSPECTS_OFFERED_MAX);
-        suspects.chain(self.again.iter().take(OFFERED_MAX)).chain(fresh).copied()
+        self.offered_suspects().chain(self.again.iter().take(OFFERED_MAX).chain(fresh).copied())
     }
 
     /// Whether the event at `position` can be delivered now.

@@ -323,8 +323,10 @@ impl Dispatcher {
                 self.heard(id, &claims.said);
                 // A request for more time shows that the handlers still run.
                 let asks_for_time = matches!(claims.said, ConsumerVerdict::Extend);
-                self.note_answers(id, if asks_for_time { &[] } else { &claims.deliveries });
+                let answered = if asks_for_time { Vec::new() } else { claims.deliveries.clone() };
+                // A late verdict counts only while it is owed.
                 self.claim(id, claims);
+                self.note_answers(id, &answered);
             }
             Message::Search => {
                 (self.catches_up, self.must_search) = (true, true);

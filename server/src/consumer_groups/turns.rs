@@ -61,11 +61,12 @@ impl Turns<'_> {
 
     /// The consumer that gets the next suspect, if there is one. It gets nothing else, so that it comes to hold nothing.
     fn examiner(&self) -> Option<ConsumerId> {
-        if !self.tracker.offers_suspect() {
-            return None;
-        }
+        self.tracker.offered_suspects().next()?;
         let able = self.consumers.iter().filter(|(id, consumer)| {
-            consumer.leaves_at.is_none() && (consumer.can_take() || self.works(**id, consumer))
+            let is_available =
+                consumer.leaves_at.is_none() && (consumer.can_take() || self.works(**id, consumer));
+            // A worker that still handles all suspects would be kept idle for as long as those handlers run.
+            is_available && self.tracker.offered_suspects().any(|suspect| !self.owes_answer(**id, suspect))
         });
         // Of equals the newest, which may have replaced the one that crashed.
         let best = able.rev().min_by_key(|(id, consumer)| {

@@ -4,18 +4,22 @@ use tidemark_client::Summary;
 
 use super::{setbacks::soon, *};
 
-const HOUR_MS: u64 = 3_600_000;
+pub(super) const HOUR_MS: u64 = 3_600_000;
 
-fn by_customer(ack_timeout_ms: u64) -> v1::GroupDefinition {
+pub(super) fn unordered(ack_timeout_ms: u64) -> v1::GroupDefinition {
+    v1::GroupDefinition { ack_timeout_ms, ..billing() }
+}
+
+pub(super) fn by_customer(ack_timeout_ms: u64) -> v1::GroupDefinition {
     v1::GroupDefinition { ordered_by: "customer".to_owned(), ack_timeout_ms, ..billing() }
 }
 
-async fn worker(groups: &mut GroupsClient<Channel>, credit: u32) -> Consumer {
+pub(super) async fn worker(groups: &mut GroupsClient<Channel>, credit: u32) -> Consumer {
     let open = v1::ConsumeOpen { worker_id: "the same worker".into(), ..open(credit) };
     Consumer::open(groups, open).await.expect("it is served")
 }
 
-async fn until_consumers(groups: &GroupsClient<Channel>, count: usize) {
+pub(super) async fn until_consumers(groups: &GroupsClient<Channel>, count: usize) {
     wait_until("the stream has ended", async || billing_now(groups).await.consumers.len() == count).await;
 }
 
@@ -49,14 +53,18 @@ async fn a_value_stays_held_after_its_stream_and_its_worker_settles_it_over_the_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_worker_that_connects_again_replaces_a_stream_that_the_node_still_has() {
-    let (_cluster, client, mut groups) = one_node().await;
-    create_group(&mut groups, by_customer(HOUR_MS)).await;
-    save(&client, [0, 1]).await;
-    let mut silent = worker(&mut groups, 1).await;
-    assert_eq!(number(&silent.delivery().await.unwrap()), 0);
-    let mut again = worker(&mut groups, 1).await;
-    assert!(again.delivery().await.unwrap().is_carried_over);
-    assert!(silent.delivery().await.is_err());
+    for definition in [unordered(HOUR_MS), by_customer(HOUR_MS)] {
+        let (_cluster, client, mut groups) = one_node().await;
+        create_group(&mut groups, definition).await;
+        save(&client, [0, 1]).await;
+        let mut silent = worker(&mut groups, 1).await;
+        assert_eq!(number(&silent.delivery().await.unwrap()), 0);
+        let mut again = worker(&mut groups, 1).await;
+        let returned = soon(&mut again).await;
+        assert!(returned.is_carried_over);
+        assert!(silent.delivery().await.is_err());
+        assert_eq!(again.ack(&returned).await, Ok(SettleResult::Done));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -113,8 +121,7 @@ async fn only_the_event_that_crashes_its_consumer_is_parked() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_event_that_breaks_each_stream_of_its_worker_comes_alone_in_the_end() {
     let give_back = v1::Nack { keeps_attempt: true, delay_ms: Some(0), ..Default::default() };
-    let unordered = v1::GroupDefinition { ack_timeout_ms: HOUR_MS, ..billing() };
-    for definition in [unordered, by_customer(HOUR_MS)] {
+    for definition in [unordered(HOUR_MS), by_customer(HOUR_MS)] {
         let (_cluster, client, mut groups) = one_node().await;
         create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ..definition }).await;
         save(&client, 0..2).await;
@@ -167,11 +174,11 @@ async fn a_consumer_that_hangs_on_one_of_several_events_gets_none_parked() {
     assert_eq!(billing_now(&groups).await.parked, 0);
 }
 
-async fn until_timeouts(groups: &GroupsClient<Channel>) {
+pub(super) async fn until_timeouts(groups: &GroupsClient<Channel>) {
     wait_until("none is held", async || billing_now(groups).await.in_flight == 0).await;
 }
 
-async fn until_parked(groups: &GroupsClient<Channel>, count: u64) {
+pub(super) async fn until_parked(groups: &GroupsClient<Channel>, count: u64) {
     wait_until("it is parked", async || billing_now(groups).await.parked == count).await;
 }
 
@@ -232,8 +239,7 @@ async fn no_event_is_parked_for_a_timeout_while_an_earlier_handler_of_its_worker
 /// The node forgot a handler with its stream. When that handler blocked its worker, the event on the next stream was parked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_event_is_parked_while_a_handler_of_an_earlier_stream_runs() {
-    let unordered = v1::GroupDefinition { ack_timeout_ms: 1_000, ..billing() };
-    for definition in [unordered, by_customer(1_000)] {
+    for definition in [unordered(1_000), by_customer(1_000)] {
         for ending in ["after the timeout", "before the timeout", "unnoticed"] {
             let (_cluster, client, mut groups) = one_node().await;
             create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ..definition.clone() }).await;
@@ -300,7 +306,7 @@ async fn a_stopping_worker_keeps_its_value_if_only_it_has_noticed_the_end_of_its
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_handler_holds_up_neither_a_suspect_nor_later_events() {
     let (_cluster, client, mut groups) = one_node().await;
-    create_group(&mut groups, v1::GroupDefinition { ack_timeout_ms: HOUR_MS, ..billing() }).await;
+    create_group(&mut groups, unordered(HOUR_MS)).await;
     save(&client, [0]).await;
     let mut crashing = Consumer::of_billing(&mut groups, 1).await;
     crashing.delivery().await.unwrap();
@@ -323,13 +329,14 @@ async fn a_long_handler_holds_up_neither_a_suspect_nor_later_events() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_events_of_a_worker_that_comes_back_are_no_suspects() {
     let (_cluster, client, mut groups) = one_node().await;
-    create_group(&mut groups, v1::GroupDefinition { ack_timeout_ms: HOUR_MS, ..billing() }).await;
+    create_group(&mut groups, unordered(HOUR_MS)).await;
     save(&client, 0..2).await;
     let mut broken = worker(&mut groups, 2).await;
     for _ in 0..2 {
         assert_eq!(soon(&mut broken).await.attempt, 1);
     }
     drop(broken);
+    until_consumers(&groups, 0).await;
 
     let mut next = worker(&mut groups, 2).await;
     let lost = [soon(&mut next).await, soon(&mut next).await];

@@ -3,7 +3,7 @@
 use tidemark_state_machine::seeded;
 use tidemark_storage::Position;
 
-use super::{Attempts, ConsumerId, DeliveryTracker, NOBODY, State, WorkerId};
+use super::{Attempts, ConsumerId, DeliveryTracker, NOBODY, SUSPECTS_OFFERED_MAX, State, WorkerId};
 
 /// Why a delivery has ended without a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,7 +145,7 @@ impl DeliveryTracker {
     }
 
     /// Notes that `consumer` gets another event, and returns whether it has one already.
-    pub(super) fn add_company(&mut self, consumer: ConsumerId) -> bool {
+    pub(in crate::consumer_groups) fn add_company(&mut self, consumer: ConsumerId) -> bool {
         let Some(events) = self.consumers.get(&consumer) else { return false };
         // Of several, each is marked already.
         if let Some(only) =
@@ -161,9 +161,9 @@ impl DeliveryTracker {
         self.open.get(&position).is_some_and(|open| open.is_suspect)
     }
 
-    /// Whether such an event can be delivered now.
-    pub(in crate::consumer_groups) fn offers_suspect(&self) -> bool {
-        !self.suspects.is_empty()
+    /// The next of these events that can be delivered now.
+    pub(in crate::consumer_groups) fn offered_suspects(&self) -> impl Iterator<Item = Position> {
+        self.suspects.iter().take(SUSPECTS_OFFERED_MAX).copied()
     }
 
     /// Whether `consumer` has such an event, and so gets no other.

@@ -38,7 +38,7 @@ impl Dispatcher {
         for &earlier in &earlier_streams {
             // The worker has given up its earlier streams, even if this node has not noticed. Only one that is leaving may still be in use.
             let is_leaving = self.consumers.get(&earlier).is_some_and(|it| it.conduct == Conduct::Leaving);
-            if self.order.is_some() && !is_leaving {
+            if !is_leaving {
                 self.consumers.remove(&earlier);
                 self.pass_on(earlier, id);
             }
@@ -54,13 +54,12 @@ impl Dispatcher {
         let Some(origin) = self.origins.get_mut(&id) else { return };
         origin.was_leaving = was_leaving;
         let worker_id = origin.worker_id;
-        let successor = self.successor_of(id);
+        self.note_company_on_other_streams(id);
 
-        if self.order.is_some() && !seeded!(CutOffCountsAsLeft) {
-            match successor {
-                Some(successor) => self.pass_on(id, successor),
-                None => self.tracker.note_absent(id),
-            }
+        if let Some(successor) = self.successor_of(id) {
+            self.pass_on(id, successor);
+        } else if self.order.is_some() && !seeded!(CutOffCountsAsLeft) {
+            self.tracker.note_absent(id);
         } else if was_leaving {
             self.tracker.release_all(id);
             self.end_released_spans();
@@ -68,10 +67,21 @@ impl Dispatcher {
             for position in self.tracker.events_of(id) {
                 self.lose(position, Loss::Crash(worker_id), Some(0), DISCONNECTED);
             }
-            successor.and(worker_id).into_iter().for_each(|worker_id| self.tracker.acquit(worker_id));
         }
         self.pass_on_unanswered(id);
         self.forget_departed();
+    }
+
+    /// A stream that is leaving keeps its events beside its worker's next one, and their handlers share one process.
+    fn note_company_on_other_streams(&mut self, id: ConsumerId) {
+        let streams = self.streams_of(self.origins.get(&id).and_then(|origin| origin.worker_id));
+        if streams.into_iter().any(|other| other != id && self.tracker.held_by(other) > 0) {
+            self.tracker.add_company(id);
+        }
+    }
+
+    pub(super) fn is_worker(&self, id: ConsumerId) -> bool {
+        self.consumers.get(&id).is_some_and(|consumer| consumer.is_worker)
     }
 
     /// The newest open stream of the same worker, if that is younger than `id`.
@@ -142,16 +152,14 @@ impl Dispatcher {
     /// Takes back what consumers have had for too long.
     pub(super) fn time_out(&mut self, now_ms: u64) {
         // A stream that was leaving is kept beside its worker's next one. If its events time out, the worker has lost it unnoticed.
-        if self.order.is_some() {
-            for (_, holder) in self.tracker.overdue(now_ms) {
-                if let Some(successor) = self.successor_of(holder) {
-                    self.pass_on(holder, successor);
-                }
+        let holders = BTreeSet::from_iter(self.tracker.overdue(now_ms).into_iter().map(|(_, holder)| holder));
+        for &holder in &holders {
+            match self.successor_of(holder) {
+                Some(successor) => self.pass_on(holder, successor),
+                None => self.note_company_on_other_streams(holder),
             }
         }
-        let mut holders = BTreeSet::new();
         for (position, holder) in self.tracker.overdue(now_ms) {
-            holders.insert(holder);
             if let Some(consumer) = self.consumers.get_mut(&holder) {
                 consumer.conduct = Conduct::Silent;
                 self.lose(position, Loss::Timeout, None, "it was not acknowledged in time");
@@ -168,7 +176,7 @@ impl Dispatcher {
     /// Notes that a consumer has spoken, with verdicts on `deliveries` or on none. A worker gives one whenever a handler ends, and may hang
     /// on that event until then. Any other consumer may ignore an event on purpose, so every word shows that it is sound.
     pub(super) fn note_answers(&mut self, id: ConsumerId, deliveries: &[(Position, u32)]) {
-        if self.consumers.get(&id).is_some_and(|consumer| consumer.is_worker) {
+        if self.is_worker(id) {
             deliveries.iter().for_each(|(position, _)| self.tracker.note_answer(id, *position));
         } else {
             self.tracker.forget_unanswered(id);

@@ -78,24 +78,9 @@ impl Dispatcher {
         self.next_request += 1;
         let (mut results, mut missing) = (Vec::with_capacity(claims.deliveries.len()), 0);
         for (index, (position, attempt)) in claims.deliveries.into_iter().enumerate() {
-            let verdict = match &claims.said {
-                ConsumerVerdict::Ack => Some(Verdict::Ack),
-                ConsumerVerdict::Nack(nack) => (!nack.keeps_attempt).then(|| Verdict::Nack {
-                    attempt,
-                    retry_at_ms: self.retry_after(nack, position, attempt),
-                    reason: nack.reason.clone(),
-                }),
-                ConsumerVerdict::Park { reason } => Some(Verdict::Park { attempt, reason: reason.clone() }),
-                ConsumerVerdict::Extend | ConsumerVerdict::Release => None,
-            };
-            let ruling = match (&verdict, &claims.said) {
-                (Some(verdict), _) => self.tracker.settle(position, attempt, consumer, verdict),
-                (None, ConsumerVerdict::Release) => self.tracker.release(position, attempt, consumer),
-                (None, ConsumerVerdict::Nack(nack)) => {
-                    self.tracker.defer(position, attempt, consumer, self.retry_after(nack, position, attempt))
-                }
-                (None, _) => self.tracker.extend(position, attempt, consumer, self.clock.now_ms()),
-            };
+            let (ruling, verdict) = self
+                .rule_late(consumer, position, attempt, &claims.said)
+                .unwrap_or_else(|| self.rule(consumer, position, attempt, &claims.said));
             results.push(match ruling {
                 Ruling::Done => v1::SettleResult::Done,
                 Ruling::Stale => v1::SettleResult::Stale,
@@ -123,6 +108,66 @@ impl Dispatcher {
             let _ = claims.reply.send(results);
         } else {
             self.pending.insert(request, Pending { results, missing, reply: claims.reply });
+        }
+    }
+
+    /// Decides what becomes of one delivery, and returns the verdict for the log if there is one.
+    fn rule(
+        &mut self,
+        consumer: ConsumerId,
+        position: Position,
+        attempt: u32,
+        said: &ConsumerVerdict,
+    ) -> (Ruling, Option<Verdict>) {
+        let verdict = match said {
+            ConsumerVerdict::Ack => Some(Verdict::Ack),
+            ConsumerVerdict::Nack(nack) => (!nack.keeps_attempt).then(|| Verdict::Nack {
+                attempt,
+                retry_at_ms: self.retry_after(nack, position, attempt),
+                reason: nack.reason.clone(),
+            }),
+            ConsumerVerdict::Park { reason } => Some(Verdict::Park { attempt, reason: reason.clone() }),
+            ConsumerVerdict::Extend | ConsumerVerdict::Release => None,
+        };
+        let ruling = match (&verdict, said) {
+            (Some(verdict), _) => self.tracker.settle(position, attempt, consumer, verdict),
+            (None, ConsumerVerdict::Release) => self.tracker.release(position, attempt, consumer),
+            (None, ConsumerVerdict::Nack(nack)) => {
+                self.tracker.defer(position, attempt, consumer, self.retry_after(nack, position, attempt))
+            }
+            (None, _) => self.tracker.extend(position, attempt, consumer, self.clock.now_ms()),
+        };
+        (ruling, verdict)
+    }
+
+    /// As [`Self::rule`], for the result of a worker's handler whose delivery was lost. Nothing for any other verdict.
+    fn rule_late(
+        &mut self,
+        consumer: ConsumerId,
+        position: Position,
+        attempt: u32,
+        said: &ConsumerVerdict,
+    ) -> Option<(Ruling, Option<Verdict>)> {
+        if !self.tracker.awaits_late_verdict(position, attempt, consumer) || !self.is_worker(consumer) {
+            return None;
+        }
+        match said {
+            ConsumerVerdict::Ack => {
+                self.tracker.close_late(position, consumer);
+                Some((Ruling::Propose, Some(Verdict::Ack)))
+            }
+            ConsumerVerdict::Park { reason } => {
+                let attempt = self.tracker.close_late(position, consumer);
+                Some((Ruling::Propose, Some(Verdict::Park { attempt, reason: reason.clone() })))
+            }
+            // This is how a worker answers for an event that it has never received.
+            ConsumerVerdict::Nack(v1::Nack {
+                keeps_attempt: true, backs_off: false, delay_ms: None, ..
+            }) => None,
+            ConsumerVerdict::Nack(nack) => {
+                Some((self.tracker.postpone(position, self.retry_after(nack, position, attempt)), None))
+            }
+            ConsumerVerdict::Extend | ConsumerVerdict::Release => None,
         }
     }
 
