@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Event } from "./events.js";
-import { andThen } from "./eventually.js";
+import { andThen, type Eventually } from "./eventually.js";
 import { parseExact } from "./exact.js";
 import { jsonOf } from "./json.js";
 import { listed, storedSchema } from "./json-schema.js";
@@ -234,11 +234,20 @@ function rename(object: Record<string, unknown>, key: string, names: readonly st
   for (const name of present) if (name !== key) delete object[name];
 }
 
-export function validate(
-  schema: StandardSchemaV1<unknown, object>,
-  data: unknown,
-  refusal = "",
-): object | Promise<object> {
+/** What a reader makes of the JSON of a new event. */
+export function readBack(schema: StandardSchemaV1<unknown, object>, json: string, refusal: string): Eventually<object> {
+  const stored = parseExact(json);
+  const settled = json.includes("null") ? settleNulls(schema, stored, refusal) : stored;
+  if (!(settled instanceof Promise)) return validate(schema, settled, refusal);
+  // Zod also gives a promise if a function throws while it is tried out. A synchronous schema must not need `createAsync` for that.
+  settled.catch(() => {});
+  const read = validate(schema, parseExact(json), refusal);
+  if (!(read instanceof Promise)) return read;
+  read.catch(() => {});
+  return settled.then((data) => validate(schema, data, refusal));
+}
+
+function validate(schema: StandardSchemaV1<unknown, object>, data: unknown, refusal = ""): object | Promise<object> {
   return andThen(schema["~standard"].validate(data), (result) => {
     if (result.issues) throw new TypeError(refusal + result.issues.map(describe).join(", "));
     return result.value;

@@ -9,5 +9,5 @@ export function andThen<T, U>(value: Eventually<T>, next: (value: T) => Eventual
 /** The elements of all lists, in their order. */
 export function joined<T>(lists: Eventually<T[]>[]): Eventually<T[]> {
   if (lists.some((list) => list instanceof Promise)) return Promise.all(lists).then(joined);
-  return lists.length === 1 ? (lists[0] as T[]) : ([] as T[]).concat(...(lists as T[][]));
+  return lists.length === 1 ? (lists[0] as T[]) : (lists as T[][]).flat();
 }

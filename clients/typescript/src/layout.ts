@@ -58,6 +58,7 @@ interface ZodDefinition {
   effect?: { type: string; transform: Transformation };
   shape?: Record<string, Schema> | (() => Record<string, Schema>);
   catchall?: Schema;
+  unknownKeys?: string;
   items?: Schema[];
   rest?: Schema | null;
   element?: Schema;
@@ -85,6 +86,9 @@ const CONVERSIONS: unknown[] = ["to_date", "to_number", "to_string", "to_boolean
 
 const OPAQUE: Layout = { kind: "opaque" };
 
+/** Stands for the fields that a loose object passes through. */
+const ANYTHING: Schema = { ...schemaOf((value) => ({ value })), type: "unknown" };
+
 /** The steps that `valibotStep` has made of such actions. */
 const conversions = new WeakSet<Schema>();
 
@@ -102,9 +106,28 @@ export function bareTransformOf(schema: Schema): Schema | undefined {
   return transform && type === "transform" ? zodStep(transform) : undefined;
 }
 
-/** Whether an object may lack this field, although the field itself may refuse `undefined`, as `exactOptional` does. */
-export function isDeclaredOptional(schema: Schema): boolean {
-  return zodDefinitionOf(schema)?.type === "optional" || schema.type === "exact_optional";
+/** The schemas within one. Those of a `chosen` one are not known without an input. */
+export function partsOf(layout: Layout): Schema[] {
+  switch (layout.kind) {
+    case "collection":
+      return Object.values(layout.named).concat(layout.rest ?? []);
+    case "union":
+      return layout.options;
+    case "shared":
+      return layout.parts;
+    case "nullable":
+      return [layout.inner];
+    case "pipe":
+      return layout.steps;
+    default:
+      return [];
+  }
+}
+
+/** What is read for a missing field that is declared as optional. The field itself may refuse `undefined`, as `exactOptional` does. */
+export function missingValueOf(field: Schema): { value: unknown } | undefined {
+  if (zodDefinitionOf(field)?.type === "optional") return { value: undefined };
+  return field.type === "exact_optional" ? { value: field.default } : undefined;
 }
 
 /** With `catch` or `fallback`, the application has chosen a value for whatever cannot be read. */
@@ -133,8 +156,15 @@ function zodLayout(definition: ZodDefinition): Layout {
   }
   const element = typeName === "ZodArray" ? (type as Schema) : definition.element;
   const named = typeof shape === "function" ? shape() : (shape ?? definition.items);
-  const rest = definition.catchall ?? definition.rest ?? element ?? definition.valueType;
+  const rest = catchallOf(definition) ?? definition.rest ?? element ?? definition.valueType;
   return collection(named, rest, Boolean(element ?? definition.items));
+}
+
+/** Zod gives `never` to an object that keeps no other fields. Zod 3 has no schema for those that it passes through. */
+function catchallOf({ catchall, unknownKeys }: ZodDefinition): Schema | undefined {
+  const { type, typeName } = (catchall && zodDefinitionOf(catchall)) ?? {};
+  if (type !== "never" && typeName !== "ZodNever") return catchall;
+  return unknownKeys === "passthrough" ? ANYTHING : undefined;
 }
 
 function valibotLayout(schema: ValibotPart): Layout {
@@ -147,7 +177,7 @@ function valibotLayout(schema: ValibotPart): Layout {
   if (options && type === "intersect") return { kind: "shared", parts: options };
   if (options && type === "union") return { kind: "union", options, discriminator: undefined };
   if (options && type === "variant") return { kind: "union", options, discriminator: String(key) };
-  const rest = schema.rest ?? schema.item ?? schema.value;
+  const rest = schema.rest ?? schema.item ?? schema.value ?? (type === "loose_object" ? ANYTHING : undefined);
   return collection(schema.entries ?? schema.items, rest, Boolean(schema.item ?? schema.items));
 }
 

@@ -43,14 +43,17 @@ export function isRemovable(data: unknown, path: Path): boolean {
 export function withoutNulls(data: unknown, paths: Path[], copies = new Set<unknown>()): unknown {
   const remove = (container: Record<string, unknown>, path: Path, depth: number): object => {
     const key = path[depth] as string;
-    if (depth === path.length - 1) {
+    const isParent = depth === path.length - 1;
+    if (isParent && !copies.has(container)) {
+      // An object from which a key was deleted is slower to read.
       const { [key]: _, ...others } = container;
       copies.add(others);
       return others;
     }
     const copy = copies.has(container) ? container : shallowCopyOf(container);
     copies.add(copy);
-    copy[key] = remove(Object(container[key]), path, depth + 1);
+    if (isParent) delete copy[key];
+    else copy[key] = remove(Object(container[key]), path, depth + 1);
     return copy;
   };
   return paths.reduce((rest, path) => (isRemovable(rest, path) ? remove(Object(rest), path, 0) : rest), data);

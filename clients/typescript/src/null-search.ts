@@ -9,16 +9,17 @@ import {
   bareTransformOf,
   type Collection,
   hasChosenValue,
-  isDeclaredOptional,
   type Layout,
   layoutOf,
+  missingValueOf,
+  partsOf,
   type Union,
 } from "./layout.js";
 import { copyOf, holds, isOrSpellsNull, isRemovable, membersOf, type Path, withoutNulls } from "./null-data.js";
 import { Probe, pathOf, type Reading, resultOf, syncOnly } from "./probe.js";
 import { remembered } from "./remembered.js";
 import type { Schema } from "./schema-parts.js";
-import { declares, declaresAsMuch } from "./shapes.js";
+import { reads, readsAsMuch } from "./shapes.js";
 
 /** A recursive schema may make new parts for ever. One with more than these is always searched. */
 const PARTS_MAX = 1000;
@@ -48,7 +49,7 @@ export class NullSearch {
   /** Whether the result depends on an option of a union or on a function of the application. */
   hasRunSchema = false;
   /** The options of a recursive union share their parts, which would be searched once for each path to them. */
-  #searchedUnions: Map<unknown, Map<Union, Found>> | undefined;
+  #searched: Map<unknown, Map<Layout, Found>> | undefined;
 
   /** `changed` has the objects that have lost a null. A function may put it back, so they are searched as if they had it. */
   constructor(private readonly changed: ReadonlySet<unknown> = new Set()) {}
@@ -56,8 +57,9 @@ export class NullSearch {
   find(schema: Schema, value: unknown): Found {
     const found = this.#findIn(schema, layoutOf(schema), value);
     if (value !== null || !hasChosenValue(schema)) return found;
-    // Without the field, the application's value is read.
-    return andThen(found, (nulls) => nulls.map((one) => ({ ...one, isMissing: true })));
+    return andThen(found, (nulls) =>
+      andThen(choosesIfMissing(schema), (isMissing) => nulls.map((one) => ({ ...one, isMissing }))),
+    );
   }
 
   #findIn(schema: Schema, layout: Layout, value: unknown): Found {
@@ -75,10 +77,11 @@ export class NullSearch {
       case "pipe":
         return this.#findInSteps(layout.steps, value);
       case "union":
-        return mayFindNulls(schema) ? this.#findInUnionOnce(layout, value) : [];
+        return mayFindNulls(schema) ? this.#findInUnion(layout, value) : [];
       case "chosen":
-        if (!this.#mayRunOn(value)) return [];
-        return andThen(layout.choose(value), (inner) => (inner ? this.find(inner, value) : []));
+        return this.#once(layout, value, () =>
+          andThen(layout.choose(value), (inner) => (inner ? this.find(inner, value) : [])),
+        );
     }
   }
 
@@ -114,30 +117,33 @@ export class NullSearch {
     });
   }
 
-  #findInUnionOnce(union: Union, value: unknown): Found {
+  #findInUnion(union: Union, value: unknown): Found {
     const options = candidatesOf(union, value);
     if (options.length === 1) return this.find(options[0] as Schema, value);
-    this.#searchedUnions ??= new Map();
-    const searched = this.#searchedUnions.get(value) ?? new Map<Union, Found>();
-    this.#searchedUnions.set(value, searched);
-    const found = searched.get(union) ?? (this.#mayRunOn(value) ? this.#findInOptions(options, value) : []);
-    searched.set(union, found);
+    return this.#once(union, value, () => this.#findInOptions(options, value));
+  }
+
+  /** Runs a search that runs code of the application, unless it has run for this value or the value has no null. */
+  #once(layout: Layout, value: unknown, search: () => Found): Found {
+    this.#searched ??= new Map();
+    const byLayout = this.#searched.get(value) ?? new Map<Layout, Found>();
+    this.#searched.set(value, byLayout);
+    const found = byLayout.get(layout) ?? (this.#mayRunOn(value) ? search() : []);
+    byLayout.set(layout, found);
     return found;
   }
 
   /**
-   * The nulls of the first option that fits. The other options have no say, with one exception: a later option that
-   * declares those nulls, and all that the first one reads, is the application's way to tell null from a missing field.
+   * The nulls of the first option that fits. The next one that fits is preferred only if it reads more of the event:
+   * that is the application's way to tell null from a missing field.
    */
   #findInOptions(options: Schema[], value: unknown): Found {
     return andThen(this.#firstMatch(options, value), (first) => {
       if (!first || first.found.length === 0) return [];
-      const losesNothing = (option: Schema) =>
-        first.found.every(({ path }) => declares([option], value, path)) &&
-        declaresAsMuch([option], [first.option], value);
-      if (!first.laterOptions.some(losesNothing)) return first.found;
+      const isBetter = (option: Schema) => readsMore(option, first, value);
+      if (!first.laterOptions.some(isBetter)) return first.found;
       return andThen(this.#firstMatch(first.laterOptions, value), (next) => {
-        if (!next || !losesNothing(next.option) || !next.found.every(({ isMissing }) => isMissing)) return first.found;
+        if (!next || !isBetter(next.option) || !takesMoreNulls(next, first)) return first.found;
         return andThen(accepts(first.option, value, next.found), (staysFirst) => (staysFirst ? first : next).found);
       });
     });
@@ -151,6 +157,30 @@ export class NullSearch {
       ),
     );
   }
+}
+
+/** Whether an option reads all that the first one reads, and also either its nulls or another field. */
+function readsMore(option: Schema, first: Match, value: unknown): boolean {
+  const settled = without(value, first.found);
+  if (!readsAsMuch([option], [first.option], settled)) return false;
+  if (first.found.every(({ path }) => reads([option], value, path))) return true;
+  // If a function has renamed the fields of the first option, it is not known which of them it reads.
+  const isComparable = first.found.every(({ path }) => isRemovable(value, path));
+  return isComparable && !readsAsMuch([first.option], [option], settled);
+}
+
+/** Whether `next` puts up with a null that `first` does not, and can read the event. */
+function takesMoreNulls(next: Match, first: Match): boolean {
+  const removed = new Set(next.found.map(({ path }) => JSON.stringify(path)));
+  const takesOne = first.found.some(({ path }) => !removed.has(JSON.stringify(path)));
+  return takesOne && next.found.every(({ isMissing }) => isMissing);
+}
+
+/** Whether a missing field gets the value of this `catch` or `fallback`. `z.coerce.string()` makes "undefined" of it instead. */
+function choosesIfMissing(schema: Schema): Eventually<boolean> {
+  const [inner] = partsOf(layoutOf(schema));
+  if ("fallback" in schema || !inner) return true;
+  return andThen(new Probe(inner, []).read(undefined), (reading) => reading === "rejected");
 }
 
 /** Whether an option accepts the value apart from these nulls. A coerced null may fit both as a value and as a missing field. */
@@ -203,7 +233,8 @@ function judgeNull(collection: Schema, name: string | undefined): Found {
     // An element cannot be missing, and a null at a longer path was made by a function.
     if ((layoutOf(collection) as Collection).isList || found.some(({ path }) => path.length > 0)) return found;
     const [coerced] = found;
-    if (coerced?.isMissing) return found;
+    // A record gives no value to a key that it lacks.
+    if (coerced?.isMissing && name !== undefined) return found;
     return andThen(coerced !== undefined || refusesNull(member), (isUnread) => {
       if (!isUnread) return [];
       return andThen(readMissing(collection, name), (missing) => {
@@ -229,9 +260,9 @@ function refusesNull(schema: Schema): Eventually<boolean> {
 /** What is read for a member of an object that the data does not have. */
 function readMissing(collection: Schema, name: string | undefined): Eventually<Reading> {
   const member = memberOf(collection, name);
-  // An object with a fallback accepts everything, so it is asked only of a field that says it is optional.
-  const parent = name !== undefined && isDeclaredOptional(member) ? { schema: collection, key: name } : undefined;
-  return new Probe(member, [], parent).read(undefined);
+  return andThen(new Probe(member, []).read(undefined), (reading) =>
+    reading === "rejected" ? (missingValueOf(member) ?? reading) : reading,
+  );
 }
 
 const soleOptionsOf = remembered((_: Union) => new Map<unknown, Schema[]>());
@@ -272,21 +303,4 @@ const mayFindNulls = remembered((schema: Schema): boolean => {
 function mayLackField(collection: Schema, { named, rest, isList }: Collection): boolean {
   const names = [...Object.keys(named), ...(rest ? [undefined] : [])];
   return !isList && names.some((name) => syncOnly(readMissing(collection, name)) !== "rejected");
-}
-
-function partsOf(layout: Layout): Schema[] {
-  switch (layout.kind) {
-    case "collection":
-      return Object.values(layout.named).concat(layout.rest ?? []);
-    case "union":
-      return layout.options;
-    case "shared":
-      return layout.parts;
-    case "nullable":
-      return [layout.inner];
-    case "pipe":
-      return layout.steps;
-    default:
-      return [];
-  }
 }

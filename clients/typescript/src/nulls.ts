@@ -14,23 +14,28 @@ import { STORED_AS } from "./stored-forms.js";
  * The data without each null that stands for a missing optional field, as it does for a node. Throws if the schema would
  * turn any other null into a value, or would pass over it to a laxer option or a fallback.
  */
-export function settleNulls(schema: Schema, data: unknown, changed = new Set<unknown>()): Eventually<unknown> {
+export function settleNulls(
+  schema: Schema,
+  data: unknown,
+  refusal = "",
+  changed = new Set<unknown>(),
+): Eventually<unknown> {
   const search = new NullSearch(changed);
   return andThen(search.find(schema, data), (found) => {
     if (found.length === 0) return data;
     const unreadable = found.find(({ isMissing, path }) => !isMissing || !isRemovable(data, path));
-    if (unreadable) throw refusalOf(unreadable);
+    if (unreadable) throw new TypeError(refusal + describe(unreadable));
     const paths = found.map(({ path }) => path);
     const settled = withoutNulls(data, paths, changed);
     // Without these nulls a union may take another option, and a function may put them back.
-    return search.hasRunSchema ? settleNulls(schema, settled, changed) : settled;
+    return search.hasRunSchema ? settleNulls(schema, settled, refusal, changed) : settled;
   });
 }
 
-function refusalOf({ path, coercion }: FoundNull): TypeError {
+function describe({ path, coercion }: FoundNull): string {
   const name = path.join(".") || "data";
   const problem = coercion ? `${coercion} would turn into another value` : "its schema does not take";
-  return new TypeError(`${name}: is null, which ${problem}: make it nullable`);
+  return `${name}: is null, which ${problem}: make it nullable`;
 }
 
 /** The stored name, and then the former ones, of the field at a dotted path of the code. */

@@ -1,6 +1,6 @@
-// Says which parts of a schema may describe the members of an object or an array, without running the schema.
+// Says which parts of a schema may describe the members of an object or an array.
 
-import { layoutOf } from "./layout.js";
+import { type Collection, layoutOf, partsOf } from "./layout.js";
 import type { Path } from "./null-data.js";
 import type { Schema } from "./schema-parts.js";
 
@@ -31,30 +31,48 @@ function takesAnything(schema: Schema): boolean {
   return layout.rest !== undefined && layoutOf(layout.rest).kind === "opaque" && takesAnything(layout.rest);
 }
 
-/** Whether one of the schemas declares the field at this path of the data. */
-export function declares(schemas: Schema[], data: unknown, [key, ...below]: Path): boolean {
-  if (key === undefined) return schemas.length > 0;
-  return declares(declaredParts(schemas, key, Array.isArray(data)), Object(data)[key], below);
+/** The schemas of a member, by how an object has declared it. An element counts as named. */
+interface Parts {
+  named: Schema[];
+  rest: Schema[];
 }
 
-/** Whether `wider` declares every field of the data that `narrower` declares, at any depth. */
-export function declaresAsMuch(wider: Schema[], narrower: Schema[], data: unknown): boolean {
+/** Whether one of the schemas reads the member at this path of the data. */
+export function reads(schemas: Schema[], data: unknown, [key, ...below]: Path): boolean {
+  if (key === undefined) return schemas.length > 0;
+  const { named, rest } = partsAt(schemas, data, key);
+  return reads([...named, ...rest], Object(data)[key], below);
+}
+
+/** Whether `wider` reads every member of the data that `narrower` reads, and names every field that it names. */
+export function readsAsMuch(wider: Schema[], narrower: Schema[], data: unknown): boolean {
   if (narrower.length === 0) return true;
   if (wider.length === 0) return false;
   if (typeof data !== "object" || data === null) return true;
-  const isList = Array.isArray(data);
-  return Object.entries(data).every(([key, member]) =>
-    declaresAsMuch(declaredParts(wider, key, isList), declaredParts(narrower, key, isList), member),
-  );
+  return Object.entries(data).every(([key, member]) => {
+    const theirs = partsAt(wider, data, key);
+    const own = partsAt(narrower, data, key);
+    if (own.named.length > 0) return readsAsMuch(theirs.named, own.named, member);
+    return readsAsMuch([...theirs.named, ...theirs.rest], own.rest, member);
+  });
 }
 
-/** The schemas of an element, or of a field that has its own. The rest of an object declares no field. */
-function declaredParts(schemas: Schema[], key: string, isElement: boolean): Schema[] {
-  const parts = schemas.flatMap(shapesOf).flatMap((shape) => {
-    const layout = layoutOf(shape);
-    if (layout.kind !== "collection" || layout.isList !== isElement) return [];
-    if (Object.hasOwn(layout.named, key)) return [layout.named[key] as Schema];
-    return isElement && layout.rest ? [layout.rest] : [];
-  });
-  return [...new Set(parts)];
+function partsAt(schemas: Schema[], data: unknown, key: string): Parts {
+  const named = new Set<Schema>();
+  const rest = new Set<Schema>();
+  for (const collection of schemas.flatMap((schema) => collectionsOf(schema, data))) {
+    if (collection.isList !== Array.isArray(data)) continue;
+    if (Object.hasOwn(collection.named, key)) named.add(collection.named[key] as Schema);
+    else if (collection.rest) (collection.isList ? named : rest).add(collection.rest);
+  }
+  return { named: [...named], rest: [...rest] };
+}
+
+/** Unlike `shapesOf`, this looks behind the functions of the application, most of which leave the names of fields as they are. */
+function collectionsOf(schema: Schema, data: unknown): Collection[] {
+  const layout = layoutOf(schema);
+  if (layout.kind === "collection") return [layout];
+  if (layout.kind !== "chosen") return partsOf(layout).flatMap((part) => collectionsOf(part, data));
+  const chosen = layout.choose(data);
+  return chosen && !(chosen instanceof Promise) ? collectionsOf(chosen, data) : [];
 }

@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
-import { Codec, validate } from "./codec.js";
+import { Codec, readBack } from "./codec.js";
 import { CHECK, type Event, type NewEvent } from "./events.js";
 import { andThen } from "./eventually.js";
 import { parseExact } from "./exact.js";
@@ -120,7 +120,7 @@ export class Events<S extends Schemas> {
   #encode(type: string, data: object): string | Promise<string> {
     const json = jsonOf(data, true);
     const refusal = `this ${type} could not be read back: `;
-    return andThen(validate(this.#schemaOf(type), parseExact(json), refusal), (read) => {
+    return andThen(readBack(this.#schemaOf(type), json, refusal), (read) => {
       const [before, after] = [Object(parseExact(json)), Object(parseExact(jsonOf(read, true)))];
       const changed = Object.keys(before).filter((key) => !isDeepStrictEqual(before[key], after[key]));
       if (changed.length === 0 && losesParts(data, read))

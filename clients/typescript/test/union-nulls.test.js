@@ -21,6 +21,7 @@ const zodWords = (y) => ({
   both: (one, other) => one.and(other),
   withDefault: (schema, value) => schema.default(value),
   orElse: (schema, value) => schema.catch(value),
+  loose: (schema) => schema.passthrough(),
   time: y.coerce.date(),
 });
 const LIBRARIES = {
@@ -32,11 +33,12 @@ const LIBRARIES = {
     both: (one, other) => v.intersect([one, other]),
     withDefault: v.optional,
     orElse: v.fallback,
+    loose: (schema) => v.looseObject(schema.entries),
     time: v.pipe(v.unknown(), v.toDate()),
   },
 };
 
-for (const [library, { y, after, both, withDefault, orElse, time }] of Object.entries(LIBRARIES)) {
+for (const [library, { y, after, both, withDefault, orElse, loose, time }] of Object.entries(LIBRARIES)) {
   const { object, union, optional, nullable, literal } = y;
   const text = y.string();
   const number = y.number();
@@ -49,6 +51,8 @@ for (const [library, { y, after, both, withDefault, orElse, time }] of Object.en
       [after(same, full), lax],
       [y.lazy(() => full), lax],
       [full, object({ id: text, note: nullable(text) })],
+      [after(same, full), object({ id: text, note: nullable(text) })],
+      [loose(object({ id: text, note: optional(text) })), object({ id: text, note: nullable(text) })],
       [full, y.record(text, y.unknown())],
       [object({ id: number, note: nullable(text) }), full, lax],
       [both(object({ id: literal("b") }), object({ note: nullable(text) })), both(lax, full), lax],
@@ -71,13 +75,33 @@ for (const [library, { y, after, both, withDefault, orElse, time }] of Object.en
 
   test(`${library}: a later option that loses nothing tells null from a missing field`, async () => {
     const cleared = object({ id: text, note: y.null(), amount: number });
-    assert.deepEqual(await read(union([full, cleared]), stored), stored);
+    const short = object({ id: text, note: optional(text) });
+    for (const later of [cleared, after(same, cleared), y.lazy(() => cleared)]) {
+      for (const first of [full, short]) assert.deepEqual(await read(union([first, later]), stored), stored);
+    }
+    const variants = union([object({ note: optional(text) }), object({ amount: optional(number) })]);
+    assert.deepEqual(await read(variants, stored), { amount: 5 });
+    const records = [optional(text), nullable(text)].map((value) => object({ all: y.record(text, value) }));
+    assert.deepEqual(await read(union(records), { all: { a: null } }), { all: { a: null } });
     const narrower = object({ id: text, note: y.null() });
     const nested = union([object({ inner: full }), object({ inner: narrower })]);
     assert.deepEqual(await read(nested, { inner: stored }), { inner: { id: "a", amount: 5 } });
     // The union itself would never get to the later option, and would read 1970.
     const coercing = object({ id: text, note: optional(time), amount: number });
     assert.deepEqual(await read(union([coercing, cleared]), stored), { id: "a", amount: 5 });
+  });
+
+  test(`${library}: a later option that takes none of these nulls is not preferred`, async () => {
+    const version = (due, value) => object({ due, note: optional(text), version: withDefault(number, value) });
+    const versions = union([version(nullable(text), 2), version(optional(text), 1)]);
+    assert.deepEqual(await read(versions, { due: null, note: null }), { due: null, version: 2 });
+  });
+
+  test(`${library}: an event is not created if a reader would lose its null`, () => {
+    for (const note of [optional(text), withDefault(text, "none")]) {
+      const events = tm.defineEvents({ Held: union([object({ id: text, note }), y.record(text, y.unknown())]) });
+      assert.throws(() => events.create("Held", stored), /could not be read back: .*note/);
+    }
   });
 
   test(`${library}: a null that cannot be read is not hidden`, async () => {
@@ -133,4 +157,25 @@ test("an asynchronous optional field is missing", async () => {
 test("the getter of Valibot's lazy need not know null", async () => {
   const byLength = v.lazy((input) => (input.length > 3 ? v.string() : v.never()));
   assert.deepEqual(await read(v.object({ note: v.optional(byLength) }), { note: null }), {});
+});
+
+test("a `catch` that a missing field would not reach takes no null", async () => {
+  for (const y of [z, z3]) {
+    for (const note of [y.coerce.string().catch("none"), y.coerce.boolean().catch(true)]) {
+      await assert.rejects(read(y.object({ note }), { note: null }), /note: is null/);
+    }
+    await assert.rejects(read(y.record(y.string(), y.coerce.number().catch(7)), { note: null }), /note: is null/);
+  }
+});
+
+test("a function that throws when it is tried out makes no schema asynchronous", () => {
+  const note = z.preprocess((value) => (value === null ? value : value.trim()), z.string());
+  const events = tm.defineEvents({ Held: z.union([z.object({ note }), z.object({ note: z.null() })]) });
+  assert.equal(events.create("Held", { note: null }).data, '{"note":null}');
+});
+
+test("an event may have very many nulls", async () => {
+  const schema = z.object({ all: z.array(z.object({ note: z.string().optional() })) });
+  const { all } = await read(schema, { all: Array(150_000).fill({ note: null }) });
+  assert.deepEqual([all.length, all.at(-1)], [150_000, {}]);
 });
