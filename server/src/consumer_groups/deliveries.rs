@@ -260,16 +260,6 @@ impl DeliveryTracker {
         }
     }
 
-    /// Takes everything back that `consumer` has, and counts no attempt.
-    pub(super) fn release_all(&mut self, consumer: ConsumerId) {
-        self.events_of(consumer).into_iter().for_each(|position| self.release_one(position));
-    }
-
-    /// Takes the event at `position` back from its consumer, and counts no attempt.
-    pub(super) fn release_one(&mut self, position: Position) {
-        self.change(position, |open| open.state = State::Ready);
-    }
-
     /// The consumer whose delivery of the event at `position` last timed out.
     pub(super) fn missed_by(&self, position: Position) -> Option<ConsumerId> {
         self.open.get(&position)?.missed_by
@@ -286,10 +276,14 @@ impl DeliveryTracker {
         [first(&self.waiting), first(&self.held)].into_iter().flatten().min()
     }
 
-    /// The next events that can be delivered now, those first that were delivered before.
-    pub(super) fn offered(&self) -> impl Iterator<Item = Position> {
+    /// The next events that can be delivered now, those first that were delivered before. `may_be_examined` chooses among the suspects.
+    pub(super) fn offered(
+        &self,
+        may_be_examined: impl Fn(Position) -> bool,
+    ) -> impl Iterator<Item = Position> {
         let fresh = self.fresh.iter().take(if self.has_room() { OFFERED_MAX } else { 0 });
-        self.offered_suspects().chain(self.again.iter().take(OFFERED_MAX).chain(fresh).copied())
+        self.offered_suspects(may_be_examined)
+            .chain(self.again.iter().take(OFFERED_MAX).chain(fresh).copied())
     }
 
     /// Whether the event at `position` can be delivered now.
@@ -311,6 +305,7 @@ impl DeliveryTracker {
                 is_extended: false,
                 is_carried_over: false,
                 is_tag_unsent: false,
+                awaited_from: None,
                 ..*open
             }
         });

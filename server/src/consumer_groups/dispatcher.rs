@@ -125,6 +125,8 @@ pub(super) struct Dispatcher {
     is_floor_due: bool,
     queue: VecDeque<Queued>,
     pending: BTreeMap<u64, Pending>,
+    /// Late verdicts that wait until the loss of their deliveries is in the log.
+    early_claims: Vec<(ConsumerId, ClaimedDeliveries)>,
     next_request: u64,
     late: VecDeque<Late>,
     check: Option<BoxFuture<'static, Checked>>,
@@ -190,6 +192,7 @@ impl Dispatcher {
             is_floor_due: false,
             queue: VecDeque::new(),
             pending: BTreeMap::new(),
+            early_claims: Vec::new(),
             next_request: 0,
             late: VecDeque::new(),
             check: None,
@@ -321,12 +324,7 @@ impl Dispatcher {
             }
             Message::Settle(id, claims) => {
                 self.heard(id, &claims.said);
-                // A request for more time shows that the handlers still run.
-                let asks_for_time = matches!(claims.said, ConsumerVerdict::Extend);
-                let answered = if asks_for_time { Vec::new() } else { claims.deliveries.clone() };
-                // A late verdict counts only while it is owed.
-                self.claim(id, claims);
-                self.note_answers(id, &answered);
+                self.take_claims(id, claims);
             }
             Message::Search => {
                 (self.catches_up, self.must_search) = (true, true);

@@ -61,19 +61,29 @@ impl Turns<'_> {
 
     /// The consumer that gets the next suspect, if there is one. It gets nothing else, so that it comes to hold nothing.
     fn examiner(&self) -> Option<ConsumerId> {
-        self.tracker.offered_suspects().next()?;
-        let able = self.consumers.iter().filter(|(id, consumer)| {
-            let is_available =
-                consumer.leaves_at.is_none() && (consumer.can_take() || self.works(**id, consumer));
-            // A worker that still handles all suspects would be kept idle for as long as those handlers run.
-            is_available && self.tracker.offered_suspects().any(|suspect| !self.owes_answer(**id, suspect))
-        });
+        let suspects = || self.tracker.offered_suspects(|suspect| self.may_be_examined(suspect));
+        suspects().next()?;
+        // A worker that still handles all suspects would be kept idle for as long as those handlers run.
+        let able =
+            self.available().filter(|(id, _)| suspects().any(|suspect| !self.owes_answer(**id, suspect)));
         // Of equals the newest, which may have replaced the one that crashed.
         let best = able.rev().min_by_key(|(id, consumer)| {
             let may_hang = consumer.conduct == Conduct::Silent || self.tracker.unanswered_by(**id).is_some();
             (may_hang, self.tracker.held_by(**id), !consumer.can_take())
         });
         best.map(|(id, _)| *id)
+    }
+
+    /// Whether some consumer may get this suspect. Those that only wait for their own handlers must not hold up the others.
+    pub(super) fn may_be_examined(&self, suspect: Position) -> bool {
+        self.available().any(|(id, _)| !self.owes_answer(*id, suspect))
+    }
+
+    /// The consumers that can take an event now or soon.
+    fn available(&self) -> impl DoubleEndedIterator<Item = (&ConsumerId, &Consumer)> {
+        self.consumers.iter().filter(|(id, consumer)| {
+            consumer.leaves_at.is_none() && (consumer.can_take() || self.works(**id, consumer))
+        })
     }
 
     /// Whether the examiner `id` can take the suspect at `position` now. A last attempt also waits for a worker's handlers that have

@@ -17,8 +17,6 @@ async fn reconnected(groups: &mut GroupsClient<Channel>, count: u32) -> (Consume
     drop(broken);
     until_consumers(groups, 0).await;
     until_timeouts(groups).await;
-    // A verdict that overtakes the record of the loss is stale.
-    wait_until("the loss is recorded", async || billing_now(groups).await.retrying == u64::from(count)).await;
 
     let mut next = worker(groups, 9).await;
     let mut lost = Vec::new();
@@ -27,6 +25,12 @@ async fn reconnected(groups: &mut GroupsClient<Channel>, count: u32) -> (Consume
     }
     assert!(lost.iter().all(|delivery| delivery.is_carried_over));
     (next, lost)
+}
+
+/// Any release takes a stream's credit away, even that of an unknown tag.
+async fn start_leaving(stream: &mut Consumer) {
+    let nothing = [v1::Delivery::default()];
+    stream.settle(&nothing, Verdict::Release(v1::Release {})).await.expect("it is answered");
 }
 
 /// The worker was drained for a suspect that it could not get, so it got nothing for as long as that handler ran.
@@ -71,7 +75,7 @@ async fn an_event_on_another_stream_of_the_worker_is_company() {
         let mut earlier = worker(&mut groups, 1).await;
         soon(&mut earlier).await;
         if is_leaving {
-            earlier.settle(&[v1::Delivery::default()], Verdict::Release(v1::Release {})).await.unwrap();
+            start_leaving(&mut earlier).await;
         }
         let mut later = worker(&mut groups, 1).await;
         save(&client, [1]).await;
@@ -98,4 +102,91 @@ async fn a_plain_consumer_gets_every_event_with_its_data() {
         let mut consumer = client.consume(v1::ConsumeOpen { worker_id: "the same".into(), ..open(1) });
         assert!(!consumer.next().await.unwrap().event.data.is_empty());
     }
+}
+
+/// Only the first four suspects were offered, although the only worker could get none of them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn suspects_that_a_worker_still_handles_hold_up_no_other() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, v1::GroupDefinition { ordered_by: "number".to_owned(), ..unordered(1_000) })
+        .await;
+    save(&client, 0..5).await;
+    let (mut next, lost) = reconnected(&mut groups, 5).await;
+    let at_once = v1::Nack { delay_ms: Some(0), ..Default::default() };
+    next.settle(&lost[4..], Verdict::Nack(at_once)).await.unwrap();
+    assert_eq!(number(&soon(&mut next).await), 4);
+}
+
+/// The stale handler's failure ended the hour's delay that a later consumer had asked for.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_verdict_is_stale_once_another_consumer_has_had_the_event() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, unordered(HOUR_MS)).await;
+    save(&client, [0]).await;
+    let (mut next, lost) = reconnected(&mut groups, 1).await;
+    let mut other = Consumer::of_billing(&mut groups, 1).await;
+    let again = soon(&mut other).await;
+    let later = v1::Nack { keeps_attempt: true, delay_ms: Some(HOUR_MS), ..Default::default() };
+    other.settle(&[again], Verdict::Nack(later)).await.unwrap();
+    assert_eq!(next.settle(&lost, Verdict::Park(v1::Park::default())).await, Ok(vec![SettleResult::Stale]));
+}
+
+/// A verdict was stale for as long as the record of the timeout was on its way into the log.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_verdict_counts_at_every_moment_around_the_timeout() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, unordered(1_000)).await;
+    save(&client, 0..40).await;
+    let mut slow = worker(&mut groups, 40).await;
+    let mut deliveries = Vec::new();
+    for _ in 0..40 {
+        deliveries.push(soon(&mut slow).await);
+    }
+    tokio::time::sleep(Duration::from_millis(950)).await;
+    for delivery in deliveries {
+        let answer = slow.settle(&[delivery], Verdict::Park(v1::Park::default())).await;
+        assert_eq!(answer, Ok(vec![SettleResult::Done]));
+    }
+}
+
+/// The handler of the leaving stream was forgotten if both streams broke.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_worker_owes_its_verdict_on_an_event_of_a_leaving_stream() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, unordered(HOUR_MS)).await;
+    save(&client, [0]).await;
+    let mut leaving = worker(&mut groups, 1).await;
+    soon(&mut leaving).await;
+    start_leaving(&mut leaving).await;
+    let later = worker(&mut groups, 1).await;
+    until_consumers(&groups, 2).await;
+    drop(later);
+    until_consumers(&groups, 1).await;
+    drop(leaving);
+    until_consumers(&groups, 0).await;
+
+    let mut next = worker(&mut groups, 1).await;
+    let lost = soon(&mut next).await;
+    assert_eq!((lost.is_carried_over, lost.attempt), (true, 1));
+    assert_eq!(next.ack(&lost).await, Ok(SettleResult::Done));
+}
+
+/// The event of the leaving stream passed to the next one, whose own event had timed out, and looked alone there.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_event_that_passes_to_a_blocked_stream_is_not_parked() {
+    let (_cluster, client, mut groups) = one_node().await;
+    create_group(&mut groups, v1::GroupDefinition { max_attempts: 1, ..unordered(2_000) }).await;
+    save(&client, [0]).await;
+    let mut leaving = worker(&mut groups, 1).await;
+    let sound = soon(&mut leaving).await;
+    start_leaving(&mut leaving).await;
+    let mut blocked = worker(&mut groups, 1).await;
+    save(&client, [1]).await;
+    soon(&mut blocked).await;
+    // The blocking event is to time out first.
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    leaving.settle(&[sound], Verdict::Extend(v1::Extend {})).await.unwrap();
+
+    until_timeouts(&groups).await;
+    wait_until("both wait for another attempt", async || billing_now(&groups).await.retrying == 2).await;
 }

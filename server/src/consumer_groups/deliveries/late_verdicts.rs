@@ -3,7 +3,7 @@
 
 use tidemark_storage::Position;
 
-use super::{ConsumerId, DeliveryTracker, Open, Ruling, State};
+use super::{ConsumerId, DeliveryTracker, NOBODY, Open, Ruling, State};
 
 impl DeliveryTracker {
     /// Whether `consumer` owes its verdict on this attempt, and the event still waits for its next delivery.
@@ -13,13 +13,23 @@ impl DeliveryTracker {
         attempt: u32,
         consumer: ConsumerId,
     ) -> bool {
-        let Some(open) = self.open.get(&position) else { return false };
-        let is_owed = self.unanswered_by(consumer).and_then(|owed| owed.get(&position)) == Some(&attempt);
-        let was_counted = open.has_row && open.attempts == attempt;
-        // A replayed event begins with its first attempt again, but has no deferral.
-        let was_excused = open.deferrals > 0 && open.attempts + 1 == attempt;
-        let is_waiting = matches!(open.state, State::Ready | State::Waiting { .. });
-        is_owed && is_waiting && (was_counted || was_excused)
+        matches!(self.state_if_owed(position, attempt, consumer), Some(State::Ready | State::Waiting { .. }))
+    }
+
+    /// Whether it owes that verdict, and the loss of the delivery is still on its way into the log.
+    pub(in crate::consumer_groups) fn is_recording_loss(
+        &self,
+        position: Position,
+        attempt: u32,
+        consumer: ConsumerId,
+    ) -> bool {
+        self.state_if_owed(position, attempt, consumer) == Some(State::Settling { by: NOBODY })
+    }
+
+    fn state_if_owed(&self, position: Position, attempt: u32, consumer: ConsumerId) -> Option<State> {
+        let owed_attempt = self.unanswered_by(consumer)?.get(&position)?;
+        let open = self.open.get(&position)?;
+        (*owed_attempt == attempt && open.awaited_from == Some(consumer)).then_some(open.state)
     }
 
     /// Lets a late verdict of `consumer` close the event. Returns the attempt that the log expects in it.
@@ -29,7 +39,7 @@ impl DeliveryTracker {
         self.open[&position].attempts + 1
     }
 
-    /// Lets the event wait as a late nack asks. Its loss has been counted or excused already, so this uses up no attempt.
+    /// Lets the event wait as a late nack asks. Its delivery has ended already, so this uses up no attempt.
     pub(in crate::consumer_groups) fn postpone(&mut self, position: Position, until_ms: u64) -> Ruling {
         self.change(position, |open| open.state = State::Waiting { until_ms });
         Ruling::Done

@@ -40,8 +40,10 @@ impl DeliveryTracker {
         let open = self.open.get(&position)?;
         let attempt = open.attempts + 1;
         let blames_all = seeded!(CrashBlamesAll);
-        let may_still_run = !open.is_tag_unsent && !blames_all;
         let is_excused = open.had_company && self.is_at_last_attempt(position) && !blames_all;
+        if !blames_all {
+            self.note_unanswered(position);
+        }
         self.change(position, |open| {
             open.is_suspect |= (is_excused || loss != Loss::Timeout) && !blames_all;
             match loss {
@@ -60,10 +62,23 @@ impl DeliveryTracker {
                 open.state = State::Settling { by: NOBODY };
             }
         });
-        if let Some(holder) = holder.filter(|_| may_still_run) {
-            self.unanswered.entry(holder).or_default().insert(position, attempt);
-        }
         (!is_excused).then_some(attempt)
+    }
+
+    /// Takes an event back from a consumer that was stopping, and counts no attempt. Its handler may run on all the same.
+    pub(in crate::consumer_groups) fn take_back(&mut self, position: Position) {
+        self.note_unanswered(position);
+        self.change(position, |open| open.state = State::Ready);
+    }
+
+    /// Notes that the holder of the event at `position` is about to lose it, and will owe its verdict.
+    fn note_unanswered(&mut self, position: Position) {
+        let Some(holder) = self.holder(position) else { return };
+        let open = self.open[&position];
+        if !open.is_tag_unsent {
+            self.unanswered.entry(holder).or_default().insert(position, open.attempts + 1);
+            self.change(position, |open| open.awaited_from = Some(holder));
+        }
     }
 
     /// Stops waiting for the verdicts of `consumer` on the deliveries that it has lost.
@@ -99,6 +114,11 @@ impl DeliveryTracker {
     ) -> Attempts {
         let mut owed = self.unanswered.remove(&from).unwrap_or_default();
         owed.retain(|position, _| self.holder(*position) != Some(to));
+        for position in owed.keys() {
+            if let Some(open) = self.open.get_mut(position).filter(|open| open.awaited_from == Some(from)) {
+                open.awaited_from = Some(to);
+            }
+        }
         if !owed.is_empty() {
             self.add_company(to);
             self.unanswered.entry(to).or_default().extend(&owed);
@@ -127,7 +147,7 @@ impl DeliveryTracker {
         let until_ms = now_ms.saturating_add(self.definition.ack_timeout_ms);
         let mut passed = Attempts::new();
         for position in self.events_of(from) {
-            let has_company = self.add_company(to);
+            let has_company = self.add_company(to) || self.may_hang_on_another(to, position);
             self.change(position, |open| {
                 open.state = State::Held { by: to, until_ms };
                 open.had_company |= has_company;
@@ -161,9 +181,16 @@ impl DeliveryTracker {
         self.open.get(&position).is_some_and(|open| open.is_suspect)
     }
 
-    /// The next of these events that can be delivered now.
-    pub(in crate::consumer_groups) fn offered_suspects(&self) -> impl Iterator<Item = Position> {
-        self.suspects.iter().take(SUSPECTS_OFFERED_MAX).copied()
+    /// The next of these events that can be delivered now, among those that `may_be_examined` accepts.
+    pub(in crate::consumer_groups) fn offered_suspects(
+        &self,
+        may_be_examined: impl Fn(Position) -> bool,
+    ) -> impl Iterator<Item = Position> {
+        self.suspects
+            .iter()
+            .copied()
+            .filter(move |suspect| may_be_examined(*suspect))
+            .take(SUSPECTS_OFFERED_MAX)
     }
 
     /// Whether `consumer` has such an event, and so gets no other.

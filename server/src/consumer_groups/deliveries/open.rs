@@ -45,6 +45,8 @@ pub(super) struct Open {
     pub(super) is_suspect: bool,
     /// The worker whose stream had it when that ended.
     pub(super) lost_by: Option<WorkerId>,
+    /// The consumer that has lost its latest delivery, and whose late verdict would count.
+    pub(super) awaited_from: Option<ConsumerId>,
 }
 
 impl Open {
@@ -65,6 +67,7 @@ impl Open {
             was_cut_off: false,
             is_suspect: false,
             lost_by: None,
+            awaited_from: None,
         }
     }
 

@@ -5,7 +5,7 @@ use super::{
 
 impl DeliveryTracker {
     fn deliverable(&self, count_max: usize) -> Vec<Position> {
-        self.offered().take(count_max).collect()
+        self.offered(|_| true).take(count_max).collect()
     }
 
     /// The attempts that have failed by a timeout.
@@ -391,9 +391,9 @@ fn a_suspect_whose_failure_found_no_room_is_offered_as_one_until_its_worker_is_b
     tracker.settled(at(1), &nack(1, 0), SettleOutcome::Rejected(SettleRejection::Full), 0);
     tracker.wake(FULL_PAUSE_MS);
     tracker.acquit([8; 16]);
-    assert!(tracker.offered_suspects().next().is_some());
+    assert!(tracker.offered_suspects(|_| true).next().is_some());
     tracker.acquit([7; 16]);
-    assert_eq!((tracker.offered_suspects().next(), tracker.deliverable(9)), (None, vec![at(1)]));
+    assert_eq!((tracker.offered_suspects(|_| true).next(), tracker.deliverable(9)), (None, vec![at(1)]));
 }
 
 #[test]

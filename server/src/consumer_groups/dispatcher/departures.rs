@@ -61,7 +61,7 @@ impl Dispatcher {
         } else if self.order.is_some() && !seeded!(CutOffCountsAsLeft) {
             self.tracker.note_absent(id);
         } else if was_leaving {
-            self.tracker.release_all(id);
+            self.tracker.events_of(id).into_iter().for_each(|position| self.tracker.take_back(position));
             self.end_released_spans();
         } else {
             for position in self.tracker.events_of(id) {
@@ -164,7 +164,7 @@ impl Dispatcher {
                 consumer.conduct = Conduct::Silent;
                 self.lose(position, Loss::Timeout, None, "it was not acknowledged in time");
             } else if self.origins.get(&holder).is_some_and(|origin| origin.was_leaving) {
-                self.tracker.release_one(position);
+                self.tracker.take_back(position);
                 self.end_released_spans();
             } else {
                 self.lose(position, Loss::Crash(None), Some(0), DISCONNECTED);

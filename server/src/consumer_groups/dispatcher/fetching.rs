@@ -141,7 +141,9 @@ impl Dispatcher {
         if self.is_open() {
             let takers = self.consumers.values().filter(|consumer| consumer.can_take());
             let credit = takers.map(|consumer| consumer.credit as usize).fold(0, usize::saturating_add);
-            let taken = self.tracker.offered().filter(|position| self.taker(*position, now_ms).is_some());
+            let turns = self.turns(now_ms);
+            let offered = self.tracker.offered(|suspect| turns.may_be_examined(suspect));
+            let taken = offered.filter(|position| turns.taker(*position).is_some());
             wanted.extend(taken.take(credit.min(CANDIDATES_MAX)));
         }
         let due = self.tracker.checks().take_while(|(at_ms, _)| *at_ms <= now_ms);
@@ -149,9 +151,8 @@ impl Dispatcher {
         wanted
     }
 
-    fn taker(&self, position: Position, now_ms: u64) -> Option<ConsumerId> {
+    fn turns(&self, now_ms: u64) -> Turns<'_> {
         Turns { consumers: &self.consumers, tracker: &self.tracker, last_served: self.last_served, now_ms }
-            .taker(position)
     }
 
     pub(super) fn fetched(&mut self, fetched: Fetched) -> Result<(), ApiError> {
@@ -248,7 +249,7 @@ impl Dispatcher {
             let Some(Body { event, .. }) = body.filter(|_| self.tracker.can_deliver(position)) else {
                 continue;
             };
-            let Some(id) = self.taker(position, now_ms) else { continue };
+            let Some(id) = self.turns(now_ms).taker(position) else { continue };
             let Some(consumer) = self.consumers.get_mut(&id) else { break };
             self.last_served = id;
             consumer.credit -= 1;

@@ -72,8 +72,24 @@ impl Dispatcher {
         self.retry_at(failures, Some(delay_ms.saturating_add(jitter_ms)))
     }
 
+    /// Takes what a consumer says of some deliveries. A late verdict counts only while it is owed, so the answer is noted last.
+    pub(super) fn take_claims(&mut self, consumer: ConsumerId, claims: ClaimedDeliveries) {
+        // A request for more time shows that the handlers still run.
+        let asks_for_time = matches!(claims.said, ConsumerVerdict::Extend);
+        let answered = if asks_for_time { Vec::new() } else { claims.deliveries.clone() };
+        let is_early = |&(position, attempt): &(Position, u32)| {
+            self.tracker.is_recording_loss(position, attempt, consumer)
+        };
+        if self.is_worker(consumer) && answered.iter().any(is_early) {
+            self.early_claims.push((consumer, claims));
+            return;
+        }
+        self.claim(consumer, claims);
+        self.note_answers(consumer, &answered);
+    }
+
     /// Looks at each delivery for itself: one that is refused holds up no other.
-    pub(super) fn claim(&mut self, consumer: ConsumerId, claims: ClaimedDeliveries) {
+    fn claim(&mut self, consumer: ConsumerId, claims: ClaimedDeliveries) {
         let request = self.next_request;
         self.next_request += 1;
         let (mut results, mut missing) = (Vec::with_capacity(claims.deliveries.len()), 0);
@@ -212,6 +228,9 @@ impl Dispatcher {
             } else {
                 self.answer(request, index, result_of(outcome));
             }
+        }
+        for (consumer, claims) in std::mem::take(&mut self.early_claims) {
+            self.take_claims(consumer, claims);
         }
         self.may_advance = true;
         Ok(())
