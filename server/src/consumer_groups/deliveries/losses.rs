@@ -41,7 +41,9 @@ impl DeliveryTracker {
         let attempt = open.attempts + 1;
         let blames_all = seeded!(CrashBlamesAll);
         let is_excused = open.had_company && self.is_at_last_attempt(position) && !blames_all;
-        if !blames_all {
+        // A worker that lacks the tag can answer only over a later stream.
+        let can_be_answered = loss != Loss::Timeout || !open.is_tag_unsent;
+        if can_be_answered && !blames_all {
             self.note_unanswered(position);
         }
         self.change(position, |open| {
@@ -74,11 +76,9 @@ impl DeliveryTracker {
     /// Notes that the holder of the event at `position` is about to lose it, and will owe its verdict.
     fn note_unanswered(&mut self, position: Position) {
         let Some(holder) = self.holder(position) else { return };
-        let open = self.open[&position];
-        if !open.is_tag_unsent {
-            self.unanswered.entry(holder).or_default().insert(position, open.attempts + 1);
-            self.change(position, |open| open.awaited_from = Some(holder));
-        }
+        let attempt = self.open[&position].attempts + 1;
+        self.unanswered.entry(holder).or_default().insert(position, attempt);
+        self.change(position, |open| open.awaited_from = Some(holder));
     }
 
     /// Stops waiting for the verdicts of `consumer` on the deliveries that it has lost.

@@ -428,3 +428,16 @@ fn only_the_last_attempt_of_a_suspect_waits_for_long_handlers_and_holds_others_u
         assert_eq!(tracker.tries_suspect(3), is_last);
     }
 }
+
+/// Both streams of a worker had broken at once, and its running handler was forgotten.
+#[test]
+fn a_verdict_is_owed_although_the_tag_did_not_reach_a_stream_that_has_ended() {
+    for (loss, is_owed) in [(Loss::Crash(Some([7; 16])), true), (Loss::Timeout, false)] {
+        let mut tracker = found(usual(), 1);
+        tracker.deliver(at(1), 1, 0);
+        tracker.pass_on(1, 2, 0);
+        tracker.note_unsent_tag(at(1));
+        tracker.lose(at(1), loss);
+        assert_eq!(tracker.unanswered_by(2).is_some(), is_owed);
+    }
+}

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use tidemark_proto::v1;
 use tidemark_state_machine::seeded;
 use tidemark_storage::Position;
+use tokio::sync::mpsc::error::TrySendError;
 
 use super::{Conduct, Consumer, Dispatcher, messages::CREDIT_MAX};
 use crate::{
@@ -126,7 +127,9 @@ impl Dispatcher {
             attempt,
             is_carried_over: true,
         }));
-        deliveries.is_empty() || consumer.deliveries.try_send(deliveries).is_ok()
+        // A stream that is closed leaves in a moment, and the next one then gets the tags.
+        deliveries.is_empty()
+            || !matches!(consumer.deliveries.try_send(deliveries), Err(TrySendError::Full(_)))
     }
 
     /// Forgets the ended streams that hold nothing, except the newest ones whose workers may come back and owe verdicts.
