@@ -6,8 +6,7 @@ import (
 	"math/big"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"tidemark"
 	"tidemark/internal/testkit"
@@ -76,7 +75,7 @@ func TestValuesAreComparedInTheirJSONForm(t *testing.T) {
 		"gte 0.1":                         a.Gte(float32(0.1)),
 		"lt 19.90":                        a.Lt(json.Number("19.90")),
 		"lte 18446744073709551616":        a.Lte(new(big.Int).Lsh(big.NewInt(1), 64)),
-		" " + uuid.Max.String():           a.Eq(uuid.Max),
+		" " + uuid.Max().String():         a.Eq(uuid.Max()),
 		"not eq true":                     tidemark.Not(a.Eq(new(true))),
 		"prefix p":                        a.HasPrefix("p"),
 		"gt 2026-01-31T00:00:00.000Z":     moment.Gt("2026-01-31"),

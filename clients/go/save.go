@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 
 	v1 "tidemark/v1"
@@ -85,11 +85,7 @@ func (c *Client) save(ctx context.Context, boundary string, events []NewEvent, s
 	}
 	if request.IdempotencyKey = settings.key; settings.key == "" {
 		// Nodes find the keys of one time faster than others.
-		key, err := uuid.NewV7()
-		if err != nil {
-			return Written{}, fmt.Errorf("tidemark: cannot make an idempotency key: %w", err)
-		}
-		request.IdempotencyKey = key.String()
+		request.IdempotencyKey = uuid.NewV7().String()
 	}
 	encoded, err := marshalRequest(request)
 	if err != nil {

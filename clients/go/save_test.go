@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -35,7 +35,7 @@ func TestAllAttemptsHaveOneKeyAndFullDisksDoNotHideAnEarlierOne(t *testing.T) {
 
 	keys := node.keys()
 	testkit.Equal(t, []bool{keys[1] == keys[0], keys[2] == keys[0], keys[3] == keys[0]}, []bool{true, true, false})
-	testkit.Equal(t, uuid.MustParse(keys[0]).Version(), 7)
+	testkit.Equal(t, uuid.MustParse(keys[0])[6]>>4, 7)
 	testkit.Equal(t, strings.Fields(node.last(saves).headers.Get("user-agent")[0])[0], "tidemark-go/"+Version)
 }
 

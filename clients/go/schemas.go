@@ -3,7 +3,6 @@ package tidemark
 import (
 	"cmp"
 	"context"
-	"encoding"
 	"encoding/json"
 	"maps"
 	"reflect"
@@ -152,9 +151,9 @@ func storedType(t reflect.Type, isQuoted bool) string {
 	switch kind := t.Kind(); {
 	case t == timeType:
 		return "string"
-	case kind == reflect.Interface || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()):
+	case kind == reflect.Interface || hasMethod(t, jsonEncoders):
 		return ""
-	case reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+	case hasMethod(t, textEncoders):
 		return "string"
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8 && !hasMethod(t.Elem(), encoders):
 		return "string"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"maps"
 	"math"
@@ -26,6 +27,8 @@ type shape struct {
 	fields []shapeField // Of a struct.
 	// unexported names a field of a struct that encoding/json would silently drop.
 	unexported string
+	// hasOtherKeys is set if a field of a struct takes all keys that are not those of other fields.
+	hasOtherKeys bool
 	// plain is the shape that a struct with its own encoding would have without it.
 	plain *shape
 	// hasOwnEncoder is set beside plain if the stored keys need not be the names of its fields.
@@ -57,14 +60,17 @@ type shapeField struct {
 }
 
 var (
-	shapes   sync.Map // From reflect.Type to *shape.
-	encoders = []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler]()}
-	decoders = []reflect.Type{reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()}
-	timeType = reflect.TypeFor[time.Time]()
+	shapes       sync.Map // From reflect.Type to *shape.
+	jsonEncoders = []reflect.Type{reflect.TypeFor[json.Marshaler](), reflect.TypeFor[jsonv2.MarshalerTo]()}
+	textEncoders = []reflect.Type{reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextAppender]()}
+	encoders     = slices.Concat(jsonEncoders, textEncoders)
+	decoders     = []reflect.Type{reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[jsonv2.UnmarshalerFrom](), reflect.TypeFor[encoding.TextUnmarshaler]()}
+	timeType     = reflect.TypeFor[time.Time]()
 )
 
 func hasMethod(t reflect.Type, interfaces []reflect.Type) bool {
-	return slices.ContainsFunc(interfaces, reflect.PointerTo(t).Implements)
+	// The methods of json.Number only make it a number, which the client knows.
+	return t != reflect.TypeFor[json.Number]() && slices.ContainsFunc(interfaces, reflect.PointerTo(t).Implements)
 }
 
 func shapeOf(t reflect.Type) *shape {
@@ -146,9 +152,12 @@ func (s *shape) candidates(structs []reflect.Type, at []int, begun map[reflect.T
 		name, rest, _ := strings.Cut(tag, ",")
 		options := strings.Split(rest, ",")
 		isEmbeddedStruct := field.Anonymous && inner.Kind() == reflect.Struct
+		hasEmbedOption := field.IsExported() && name == "" && slices.Contains(options, "embed")
 		switch {
 		case tag == "-" || field.Name == "_":
-		case isEmbeddedStruct && name == "":
+		case hasEmbedOption && takesAnyKey(inner):
+			s.hasOtherKeys = true
+		case isEmbeddedStruct && name == "", hasEmbedOption && inner.Kind() == reflect.Struct:
 			if slices.Contains(structs, inner) {
 				continue
 			}
@@ -172,6 +181,10 @@ func (s *shape) candidates(structs []reflect.Type, at []int, begun map[reflect.T
 		}
 	}
 	return all
+}
+
+func takesAnyKey(t reflect.Type) bool {
+	return t == reflect.TypeFor[json.RawMessage]() || t.Kind() == reflect.Map && t.Key().Kind() == reflect.String
 }
 
 func mayBeNil(t reflect.Type) bool {

@@ -2,6 +2,8 @@ package tidemark_test
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"math"
 	"math/big"
 	"net"
@@ -120,6 +122,47 @@ type (
 
 func (paidInvoice) EventType() string { return "Paid" }
 func (sold) EventType() string        { return "Sold" }
+
+// streamed has only the methods of encoding/json/v2, which encoding/json calls too.
+type streamed struct{ cents int }
+
+func (s streamed) MarshalJSONTo(e *jsontext.Encoder) error { return jsonv2.MarshalEncode(e, s.cents) }
+func (s *streamed) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	return jsonv2.UnmarshalDecode(d, &s.cents)
+}
+
+type appended struct{ text string }
+
+func (a appended) AppendText(to []byte) ([]byte, error) { return append(to, a.text...), nil }
+func (a *appended) UnmarshalText(text []byte) error     { a.text = string(text); return nil }
+
+type withEmbeddedStruct struct {
+	Inner held[time.Time] `json:",embed"`
+}
+
+type withOtherKeys struct {
+	Value  int            `json:"value"`
+	Others map[string]int `json:",embed"`
+}
+
+func (withEmbeddedStruct) EventType() string { return "Held" }
+func (withOtherKeys) EventType() string      { return "Held" }
+
+func writesAndReads[E tidemark.DomainEvent](t *testing.T, event E, data string) {
+	t.Helper()
+	testkit.Equal(t, testkit.Must(stored(event)), data)
+	testkit.Equal(t, testkit.Must(decode(event, data)), event)
+}
+
+func TestAllMethodsThatEncodingJSONCallsAreFollowed(t *testing.T) {
+	writesAndReads(t, held[streamed]{streamed{5}}, `{"value":5}`)
+	writesAndReads(t, held[appended]{appended{"a"}}, `{"value":"a"}`)
+}
+
+func TestTheOptionEmbedIsFollowed(t *testing.T) {
+	writesAndReads(t, withEmbeddedStruct{held[time.Time]{time.Unix(1, 0).UTC()}}, `{"value":"1970-01-01T00:00:01.000000000Z"}`)
+	writesAndReads(t, withOtherKeys{1, map[string]int{"a": 2}}, `{"a":2,"value":1}`)
+}
 
 func TestWhatIsReadBackWithTheSameMeaningIsAccepted(t *testing.T) {
 	for _, data := range []tidemark.DomainEvent{

@@ -7,8 +7,7 @@ import (
 	"math/big"
 	"strconv"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"tidemark"
 )
