@@ -17,7 +17,7 @@
   </modules>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>1980-02-01T00:00:00Z</project.build.outputTimestamp>
     <!-- The tests need running nodes: `tasks check` runs them. -->
@@ -28,24 +28,23 @@
 
     <!-- The two ends of the range in the README. -->
     <grpc.oldest>1.68.1</grpc.oldest>
-    <grpc.newest>1.85.1</grpc.newest>
+    <grpc.newest>1.86.0</grpc.newest>
     <protobuf.oldest>3.25.5</protobuf.oldest>
-    <protobuf.newest>4.36.2</protobuf.newest>
+    <protobuf.newest>4.37.1</protobuf.newest>
     <jackson.oldest>2.18.1</jackson.oldest>
-    <jackson.newest>2.23.0</jackson.newest>
+    <jackson.newest>2.23.1</jackson.newest>
 
     <!-- What an application gets unless it chooses. -->
     <grpc.version>${grpc.newest}</grpc.version>
     <protobuf.version>${protobuf.newest}</protobuf.version>
     <jackson.version>${jackson.newest}</jackson.version>
 
-    <gson.version>2.14.0</gson.version>
-    <opentelemetry.version>1.68.0</opentelemetry.version>
-    <junit.version>5.14.5</junit.version>
-    <junit.platform.version>1.14.5</junit.platform.version>
+    <gson.version>2.15.0</gson.version>
+    <opentelemetry.version>1.69.1</opentelemetry.version>
+    <junit.version>6.1.3</junit.version>
     <hikari.version>7.1.0</hikari.version>
     <postgresql.version>42.7.15</postgresql.version>
-    <sqlite.version>3.54.1.0</sqlite.version>
+    <sqlite.version>3.55.0.0</sqlite.version>
   </properties>
 
   <build>
@@ -59,10 +58,10 @@
     </resources>
     <pluginManagement>
       <plugins>
-        <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.14.1</version></plugin>
+        <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.16.0</version></plugin>
         <plugin>
           <artifactId>maven-dependency-plugin</artifactId>
-          <version>3.8.1</version>
+          <version>3.11.0</version>
           <executions>
             <execution>
               <id>class-path</id>
@@ -74,18 +73,36 @@
             </execution>
           </executions>
         </plugin>
-        <plugin><artifactId>maven-install-plugin</artifactId><version>3.1.4</version></plugin>
-        <plugin><artifactId>maven-jar-plugin</artifactId><version>3.4.2</version></plugin>
-        <plugin><artifactId>maven-resources-plugin</artifactId><version>3.3.1</version></plugin>
+        <plugin><artifactId>maven-install-plugin</artifactId><version>3.2.0</version></plugin>
+        <plugin><artifactId>maven-jar-plugin</artifactId><version>3.5.1</version></plugin>
+        <plugin><artifactId>maven-resources-plugin</artifactId><version>3.5.0</version></plugin>
         <plugin>
           <artifactId>maven-surefire-plugin</artifactId>
-          <version>3.5.4</version>
+          <version>3.7.0</version>
           <executions>
             <execution><id>default-test</id><phase>none</phase></execution>
           </executions>
         </plugin>
       </plugins>
     </pluginManagement>
+    <plugins>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <inherited>false</inherited>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion><version>${maven.compiler.release}</version></requireJavaVersion>
+                <requireMavenVersion><version>3.10</version></requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+    </plugins>
   </build>
 
   <profiles>
@@ -135,8 +152,7 @@
                   <path>
                     <groupId>com.google.errorprone</groupId>
                     <artifactId>error_prone_core</artifactId>
-                    <!-- The last one that runs on Java 17. -->
-                    <version>2.42.0</version>
+                    <version>2.54.0</version>
                   </path>
                 </annotationProcessorPaths>
               </configuration>

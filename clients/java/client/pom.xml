@@ -63,7 +63,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-source-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
         <executions>
           <execution><goals><goal>jar-no-fork</goal></goals></execution>
         </executions>

@@ -50,7 +50,7 @@
     <dependency>
       <groupId>org.checkerframework</groupId>
       <artifactId>checker-qual</artifactId>
-      <version>3.55.1</version>
+      <version>4.5.0</version>
     </dependency>
     <dependency>
       <groupId>com.zaxxer</groupId>
@@ -73,7 +73,7 @@
     <dependency>
       <groupId>org.junit.platform</groupId>
       <artifactId>junit-platform-console</artifactId>
-      <version>${junit.platform.version}</version>
+      <version>${junit.version}</version>
       <scope>runtime</scope>
     </dependency>
   </dependencies>
@@ -92,8 +92,7 @@
                 <artifactItem>
                   <groupId>com.google.googlejavaformat</groupId>
                   <artifactId>google-java-format</artifactId>
-                  <!-- The last one that runs on Java 17. -->
-                  <version>1.28.0</version>
+                  <version>2.0.0</version>
                   <classifier>all-deps</classifier>
                   <destFileName>formatter.jar</destFileName>
                 </artifactItem>

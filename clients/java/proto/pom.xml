@@ -58,24 +58,23 @@
       <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
-        <!-- The last one that runs on Maven 3.8. -->
-        <version>3.10.3</version>
+        <version>5.1.14</version>
         <executions>
           <execution>
             <goals><goal>generate</goal></goals>
             <configuration>
-              <protocVersion>${protobuf.version}</protocVersion>
+              <protoc>${protobuf.version}</protoc>
               <sourceDirectories>
                 <sourceDirectory>${tidemark.sources}</sourceDirectory>
               </sourceDirectories>
-              <binaryMavenPlugins>
-                <binaryMavenPlugin>
+              <plugins>
+                <plugin kind="binary-maven">
                   <groupId>io.grpc</groupId>
                   <artifactId>protoc-gen-grpc-java</artifactId>
                   <version>${grpc.version}</version>
                   <options>@generated=omit</options>
-                </binaryMavenPlugin>
-              </binaryMavenPlugins>
+                </plugin>
+              </plugins>
             </configuration>
           </execution>
         </executions>

@@ -14,7 +14,7 @@
       <dependency>
         <groupId>org.springframework.boot</groupId>
         <artifactId>spring-boot-dependencies</artifactId>
-        <version>3.4.0</version>
+        <version>3.4.13</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>

@@ -58,33 +58,31 @@ final class Courses {
 
   static Command define(CourseDefined course) {
     return rival(course.course(), course.name())
-        .decide(
-            other -> {
-              if (other.isPresent()) {
-                throw new Refused("the id or the name is taken");
-              }
-              Instant dayBefore = course.starts().minus(Duration.ofDays(1));
-              return List.of(
-                  TYPES.encode(course),
-                  TYPES.encode(new ReminderDue(course.course())).withDeliverAt(dayBefore));
-            });
+        .decide(other -> {
+          if (other.isPresent()) {
+            throw new Refused("the id or the name is taken");
+          }
+          Instant dayBefore = course.starts().minus(Duration.ofDays(1));
+          return List.of(
+              TYPES.encode(course),
+              TYPES.encode(new ReminderDue(course.course())).withDeliverAt(dayBefore));
+        });
   }
 
   static Command subscribe(String course, String student) {
     return freeSeats(course)
         .and(coursesOf(student), Enrolment::new)
-        .decide(
-            state -> {
-              if (state.courses().contains(course)) {
-                return List.of();
-              }
-              if (state.seats() <= 0) {
-                throw new Refused(course + " has no free seat");
-              }
-              if (state.courses().size() >= 5) {
-                throw new Refused(student + " has five courses");
-              }
-              return List.of(TYPES.encode(new StudentSubscribed(course, student)));
-            });
+        .decide(state -> {
+          if (state.courses().contains(course)) {
+            return List.of();
+          }
+          if (state.seats() <= 0) {
+            throw new Refused(course + " has no free seat");
+          }
+          if (state.courses().size() >= 5) {
+            throw new Refused(student + " has five courses");
+          }
+          return List.of(TYPES.encode(new StudentSubscribed(course, student)));
+        });
   }
 }

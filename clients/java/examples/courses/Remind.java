@@ -19,11 +19,10 @@ final class Remind {
               "school",
               "reminders",
               options -> options.create(group -> group.query(reminders).after(Position.START)));
-      worker.run(
-          work -> {
-            System.out.println(reminders.decode(work.event()).course() + " starts tomorrow");
-            worker.stop(); // A service would keep running.
-          });
+      worker.run(work -> {
+        System.out.println(reminders.decode(work.event()).course() + " starts tomorrow");
+        worker.stop(); // A service would keep running.
+      });
     }
   }
 }

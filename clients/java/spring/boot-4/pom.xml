@@ -9,14 +9,14 @@
   </parent>
   <artifactId>tidemark-boot-4</artifactId>
   <packaging>pom</packaging>
-  <description>The same class path with the versions of Spring Boot 4.1, which has Jackson 3 beside Jackson 2.</description>
+  <description>The same class path with the versions of Spring Boot 4.2, which has Jackson 3 beside Jackson 2.</description>
 
   <dependencyManagement>
     <dependencies>
       <dependency>
         <groupId>org.springframework.boot</groupId>
         <artifactId>spring-boot-dependencies</artifactId>
-        <version>4.1.0</version>
+        <version>4.2.1</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>

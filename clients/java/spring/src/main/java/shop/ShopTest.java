@@ -90,10 +90,8 @@ class ShopTest {
   private static List<String> backgroundThreads() {
     return Thread.getAllStackTraces().keySet().stream()
         .map(Thread::getName)
-        .filter(
-            name ->
-                name.equals("tidemark projection list")
-                    || name.equals("tidemark worker of shipping"))
+        .filter(name ->
+            name.equals("tidemark projection list") || name.equals("tidemark worker of shipping"))
         .toList();
   }
 }

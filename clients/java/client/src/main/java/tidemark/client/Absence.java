@@ -108,10 +108,9 @@ record Absence(List<Object> values, String doubt) {
   private static boolean isConstant(ObjectMapper mapper, List<Object> found) {
     var sameness = new Sameness(mapper);
     return found.stream()
-        .allMatch(
-            value ->
-                !isNow(Sameness.contentOf(value))
-                    && sameness.difference(found.get(0), value).isEmpty());
+        .allMatch(value ->
+            !isNow(Sameness.contentOf(value))
+                && sameness.difference(found.get(0), value).isEmpty());
   }
 
   /** A clock may show the same twice. */

@@ -88,21 +88,19 @@ final class Authorizer {
   }
 
   private CompletableFuture<String> logIn(Node node, long deadline) {
-    return guarded(
-            () ->
-                node.unary(AccessGrpc.getLogInMethod(), credentials.login, Attempt.until(deadline)))
-        .handle(
-            (session, thrown) -> {
-              if (thrown == null) {
-                return accept(session.getSecret(), SESSION_USED_FOR_MS);
-              }
-              Failure failure = Failure.from(Futures.unwrap(thrown));
-              if (failure.code() == Status.Code.UNAUTHENTICATED) {
-                wrongPassword = failure;
-                goodUntil = now() + WRONG_PASSWORD_PAUSE_MS;
-              }
-              throw failure.beforeSending();
-            });
+    return guarded(() ->
+            node.unary(AccessGrpc.getLogInMethod(), credentials.login, Attempt.until(deadline)))
+        .handle((session, thrown) -> {
+          if (thrown == null) {
+            return accept(session.getSecret(), SESSION_USED_FOR_MS);
+          }
+          Failure failure = Failure.from(Futures.unwrap(thrown));
+          if (failure.code() == Status.Code.UNAUTHENTICATED) {
+            wrongPassword = failure;
+            goodUntil = now() + WRONG_PASSWORD_PAUSE_MS;
+          }
+          throw failure.beforeSending();
+        });
   }
 
   private String accept(String token, long forMs) {

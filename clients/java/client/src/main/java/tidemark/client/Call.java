@@ -30,12 +30,11 @@ final class Call<Q, R> {
     this.listener = listener;
     var metadata = new Metadata();
     metadata.put(LINK, link.name);
-    headers.forEach(
-        (name, value) -> {
-          if (!value.isEmpty()) {
-            metadata.put(key(name), value);
-          }
-        });
+    headers.forEach((name, value) -> {
+      if (!value.isEmpty()) {
+        metadata.put(key(name), value);
+      }
+    });
     call.start(new Events(), metadata);
   }
 

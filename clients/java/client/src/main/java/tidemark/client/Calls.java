@@ -47,9 +47,8 @@ record Calls(Cluster cluster, long timeoutMs) {
     var attempts = new Attempts(this, bond);
     CompletableFuture<GetEventsStreamResponse> sent =
         loop()
-            .submit(
-                result ->
-                    attempts.repeat(result, Map.of(), (node, attempt) -> node.read(read, attempt)));
+            .submit(result ->
+                attempts.repeat(result, Map.of(), (node, attempt) -> node.read(read, attempt)));
     return () -> {
       try {
         GetEventsStreamResponse response = Futures.await(sent);
@@ -77,12 +76,11 @@ record Calls(Cluster cluster, long timeoutMs) {
     try {
       return Futures.await(
           loop()
-              .submit(
-                  result -> {
-                    attempts.beginUpload(requestBytes, result);
-                    attempts.repeat(
-                        result, headers, (node, attempt) -> node.unary(method, request, attempt));
-                  }));
+              .submit(result -> {
+                attempts.beginUpload(requestBytes, result);
+                attempts.repeat(
+                    result, headers, (node, attempt) -> node.unary(method, request, attempt));
+              }));
     } catch (ApiException e) {
       if (attempts.mayBeWritten && e.reason() == MISSING_AFTER.get(method.getBareMethodName())) {
         return method.parseResponse(new ByteArrayInputStream(new byte[0]));

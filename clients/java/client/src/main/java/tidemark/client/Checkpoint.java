@@ -65,9 +65,8 @@ record Checkpoint(
     }
     Ancestor ancestor =
         history.ancestors().get().stream()
-            .filter(
-                each ->
-                    isSameOrigin(origin, history.incarnation() + "@" + each.getClusterIdentity()))
+            .filter(each ->
+                isSameOrigin(origin, history.incarnation() + "@" + each.getClusterIdentity()))
             .findFirst()
             .orElseThrow(() -> ofAnotherLog(name, null));
     if (contains(ancestor, position)) {

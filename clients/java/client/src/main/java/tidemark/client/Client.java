@@ -334,11 +334,10 @@ public final class Client implements AutoCloseable {
    * For a handler that runs several reactions to one event in one boundary. Each needs its own
    * step, or else the second fails.
    */
-  @SuppressWarnings("try")
   public Worker.Handler reaction(
       String boundary, String step, Function<Event, Optional<Command>> react) {
     return work -> {
-      try (var scope = work.asCause().open()) {
+      try (var _ = work.asCause().open()) {
         react
             .apply(work.event())
             .map(command -> execute(boundary, command, options -> options.key(work.key(step))))

@@ -60,11 +60,10 @@ final class Cluster {
     Failure last = null;
     while (now() < deadline) {
       try {
-        loop.await(
-            () -> {
-              enter();
-              return loop.within(deadline - now(), topology.refresh());
-            });
+        loop.await(() -> {
+          enter();
+          return loop.within(deadline - now(), topology.refresh());
+        });
         return;
       } catch (Failure failure) {
         if (failure.reason() == Reason.OTHER_CLUSTER || failure.isOfClassPath()) {

@@ -110,10 +110,9 @@ record Comparison(
           "a node cannot compare this object as a whole: compare its fields");
     }
     return fields.stream()
-        .map(
-            field ->
-                new Comparison(name + "." + field.name, paths, matchesDefaults, expected)
-                    .criteria("", field.valueIn(value)))
+        .map(field ->
+            new Comparison(name + "." + field.name, paths, matchesDefaults, expected)
+                .criteria("", field.valueIn(value)))
         .reduce(Criteria::and)
         .orElseThrow();
   }
@@ -131,9 +130,8 @@ record Comparison(
   private Test test(FieldPath path, String operator, List<JsonNode> operands) {
     if (!path.isUntyped()) {
       path.storedNames()
-          .forEach(
-              stored ->
-                  expected.accept(new TypeWatch.Expected(stored, operands.get(0).getNodeType())));
+          .forEach(stored ->
+              expected.accept(new TypeWatch.Expected(stored, operands.get(0).getNodeType())));
     }
     return new Test(
         stored ->

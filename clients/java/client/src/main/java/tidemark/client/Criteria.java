@@ -116,8 +116,7 @@ public final class Criteria extends Query {
     var wanted = new HashMap<String, String>();
     return criterion.getTagsList().stream()
         .filter(tag -> !tag.getKey().isEmpty() && operatorOf(tag).equals("eq"))
-        .allMatch(
-            tag ->
-                wanted.computeIfAbsent(tag.getKey(), key -> tag.getValue()).equals(tag.getValue()));
+        .allMatch(tag ->
+            wanted.computeIfAbsent(tag.getKey(), key -> tag.getValue()).equals(tag.getValue()));
   }
 }

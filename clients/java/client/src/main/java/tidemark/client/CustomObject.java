@@ -44,22 +44,17 @@ record CustomObject(List<ObjectNode> samples, Function<JsonNode, Optional<Object
     var samples = new ArrayList<ObjectNode>();
     for (ObjectNode data : Samples.of(STANDARD, type, List.of())) {
       Samples.decode(STANDARD, type, data)
-          .ifPresent(
-              instance -> {
-                if (tryToEncode(encode, instance) instanceof ObjectNode stored) {
-                  instances.add(instance);
-                  samples.add(stored);
-                }
-              });
+          .ifPresent(instance -> {
+            if (tryToEncode(encode, instance) instanceof ObjectNode stored) {
+              instances.add(instance);
+              samples.add(stored);
+            }
+          });
     }
     var object = new CustomObject(samples, decode);
     return standard.stream()
-        .flatMap(
-            property ->
-                object
-                    .nameOf(property, instances)
-                    .map(name -> property.within(object, name))
-                    .stream())
+        .flatMap(property ->
+            object.nameOf(property, instances).map(name -> property.within(object, name)).stream())
         .toList();
   }
 
@@ -78,25 +73,22 @@ record CustomObject(List<ObjectNode> samples, Function<JsonNode, Optional<Object
     List<JsonNode> values =
         instances.stream()
             .map(property::valueIn)
-            .map(
-                value ->
-                    value == null ? NullNode.instance : tryToEncode(property::encodeAll, value))
+            .map(value ->
+                value == null ? NullNode.instance : tryToEncode(property::encodeAll, value))
             .toList();
     if (values.stream().noneMatch(TypedModule::hasValue)) {
       return Optional.empty();
     }
     return Stream.concat(
             Stream.of(property.name), samples.get(0).properties().stream().map(Map.Entry::getKey))
-        .filter(
-            name ->
-                IntStream.range(0, values.size())
-                    .allMatch(
-                        at ->
-                            values
-                                .get(at)
-                                .equals(
-                                    Objects.requireNonNullElse(
-                                        samples.get(at).get(name), NullNode.instance))))
+        .filter(name ->
+            IntStream.range(0, values.size())
+                .allMatch(at ->
+                    values
+                        .get(at)
+                        .equals(
+                            Objects.requireNonNullElse(
+                                samples.get(at).get(name), NullNode.instance))))
         .findFirst();
   }
 

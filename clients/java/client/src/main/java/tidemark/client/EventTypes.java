@@ -59,17 +59,13 @@ public final class EventTypes<E> {
     this.json = json;
     this.names = names;
     this.upcasts = upcasts;
-    names.forEach(
-        (type, all) ->
-            all.forEach(
-                name -> {
-                  if (classes.put(name, type) != null) {
-                    throw new IllegalArgumentException(
-                        "two event types are stored as "
-                            + name
-                            + ": rename one, or give it @StoredAs");
-                  }
-                }));
+    names.forEach((type, all) ->
+        all.forEach(name -> {
+          if (classes.put(name, type) != null) {
+            throw new IllegalArgumentException(
+                "two event types are stored as " + name + ": rename one, or give it @StoredAs");
+          }
+        }));
   }
 
   /** The classes that a sealed interface permits, at any depth; or one record. */
@@ -181,14 +177,13 @@ public final class EventTypes<E> {
       Predicate<String> isWanted, List<String> attributes, Predicate<String> isPinned) {
     return names.entrySet().stream()
         .filter(type -> isWanted.test(type.getValue().get(0)))
-        .map(
-            type ->
-                StoredSchema.of(
-                    json.mapper,
-                    type.getKey(),
-                    type.getValue(),
-                    attributes,
-                    isPinned.test(type.getValue().get(0))))
+        .map(type ->
+            StoredSchema.of(
+                json.mapper,
+                type.getKey(),
+                type.getValue(),
+                attributes,
+                isPinned.test(type.getValue().get(0))))
         .toList();
   }
 

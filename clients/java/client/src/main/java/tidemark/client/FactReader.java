@@ -134,12 +134,13 @@ final class FactReader {
         histories.stream()
             .filter(history -> history.facts instanceof Latest)
             .findFirst()
-            .orElse(histories.get(0));
+            .orElse(histories.getFirst());
     Read ofLeading = begin(leading).get();
     first = ofLeading.view;
     List<Supplier<Read>> begun =
         histories.stream()
-            .<Supplier<Read>>map(history -> history == leading ? () -> ofLeading : begin(history))
+            .<Supplier<Read>>map(
+                history -> history.equals(leading) ? () -> ofLeading : begin(history))
             .toList();
     List<Read> reads = begun.stream().map(Supplier::get).toList();
     return reads.size() == 1 || reads.stream().allMatch(this::fits)
@@ -238,11 +239,10 @@ final class FactReader {
     }
     List<Optional<Event>> byCriterion =
         all.getResultsList().stream()
-            .map(
-                result ->
-                    result.hasEvent()
-                        ? Optional.of(Event.of(result.getEvent()))
-                        : Optional.<Event>empty())
+            .map(result ->
+                result.hasEvent()
+                    ? Optional.of(Event.of(result.getEvent()))
+                    : Optional.<Event>empty())
             .toList();
     List<Event> events = byCriterion.stream().flatMap(Optional::stream).toList();
     events.stream().sorted(Comparator.comparing(Event::position)).forEach(history::add);

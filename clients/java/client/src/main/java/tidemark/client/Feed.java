@@ -60,13 +60,12 @@ abstract class Feed<Q, R, B> extends ResumingStream<Q, R> {
     isClosed = true;
     calls
         .loop()
-        .execute(
-            () -> {
-              close();
-              CompletableFuture<B> next = pending;
-              if (next != null) {
-                next.completeExceptionally(new ClosedException(what));
-              }
-            });
+        .execute(() -> {
+          close();
+          CompletableFuture<B> next = pending;
+          if (next != null) {
+            next.completeExceptionally(new ClosedException(what));
+          }
+        });
   }
 }

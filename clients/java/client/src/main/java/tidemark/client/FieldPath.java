@@ -36,14 +36,13 @@ record FieldPath(List<Step> steps, Property leaf, String rest) {
   static FieldPath of(ObjectMapper mapper, Class<?> type, String path, List<Object> examples) {
     Match match =
         find(Property.allOf(mapper, mapper.constructType(type)), path, NameTransformer.NOP)
-            .orElseThrow(
-                () ->
-                    new IllegalArgumentException(
-                        type.getSimpleName()
-                            + " has no field "
-                            + path
-                            + ": correct the name, or use where(Criteria) for attributes and for"
-                            + " the fields that a serializer computes"));
+            .orElseThrow(() ->
+                new IllegalArgumentException(
+                    type.getSimpleName()
+                        + " has no field "
+                        + path
+                        + ": correct the name, or use where(Criteria) for attributes and for"
+                        + " the fields that a serializer computes"));
     var steps = new ArrayList<Step>();
     var through = new ArrayList<Property>();
     NameTransformer naming = NameTransformer.NOP;
@@ -63,7 +62,7 @@ record FieldPath(List<Step> steps, Property leaf, String rest) {
       through.clear();
       naming = NameTransformer.NOP;
     }
-    return new FieldPath(steps, match.chain.get(match.chain.size() - 1), match.rest);
+    return new FieldPath(steps, match.chain.getLast(), match.rest);
   }
 
   /** Whether a step before this level has any number of values. */
@@ -134,13 +133,12 @@ record FieldPath(List<Step> steps, Property leaf, String rest) {
     Stream<Optional<Match>> unwrapped =
         properties.stream()
             .filter(property -> property.unwrapper != null)
-            .map(
-                property ->
-                    find(
-                            property.fields(),
-                            path,
-                            NameTransformer.chainedTransformer(naming, property.unwrapper))
-                        .map(below -> after(property, below)));
+            .map(property ->
+                find(
+                        property.fields(),
+                        path,
+                        NameTransformer.chainedTransformer(naming, property.unwrapper))
+                    .map(below -> after(property, below)));
     return Stream.concat(named, unwrapped).flatMap(Optional::stream).findFirst();
   }
 

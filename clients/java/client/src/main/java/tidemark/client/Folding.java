@@ -64,10 +64,9 @@ final class Folding<S> extends FactHistory {
       Optional<S> wanted = copyOf(plain);
       return Stream.of(stateOf(found.get(0).events()), copied)
           .filter(state -> wanted.isPresent() && !ExactCopy.is(state, wanted.get()))
-          .map(
-              state ->
-                  "the cached model %s gives %s, but a plain fold %s"
-                      .formatted(cached.name, state, plain))
+          .map(state ->
+              "the cached model %s gives %s, but a plain fold %s"
+                  .formatted(cached.name, state, plain))
           .findFirst();
     }
 

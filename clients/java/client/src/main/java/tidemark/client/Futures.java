@@ -19,22 +19,20 @@ import java.util.function.Supplier;
  * <p>A thread of a {@code ForkJoinPool} may run the tasks of other requests while it waits, so it
  * waits without its request context.
  */
-@SuppressWarnings("try")
 final class Futures {
   private Futures() {}
 
   /** Calls back with the value, or with the exception as it was thrown. */
   @SuppressWarnings("FutureReturnValueIgnored")
   static <T> void onDone(CompletableFuture<T> future, BiConsumer<T, Throwable> callback) {
-    future.handle(
-        (value, thrown) -> {
-          try {
-            callback.accept(value, unwrap(thrown));
-          } catch (RuntimeException | Error bug) {
-            LOG.log(Level.ERROR, "a callback of the client has failed", bug);
-          }
-          return null;
-        });
+    future.handle((value, thrown) -> {
+      try {
+        callback.accept(value, unwrap(thrown));
+      } catch (RuntimeException | Error bug) {
+        LOG.log(Level.ERROR, "a callback of the client has failed", bug);
+      }
+      return null;
+    });
   }
 
   /** Turns an exception of {@code start} into a failed future. */
@@ -64,7 +62,7 @@ final class Futures {
 
   /** Waits for the result. An interrupt cancels the future. */
   static <T> T await(CompletableFuture<T> future) {
-    try (var scope = RequestContext.EMPTY.openAlone()) {
+    try (var _ = RequestContext.EMPTY.openAlone()) {
       return future.get();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -80,7 +78,7 @@ final class Futures {
 
   /** Tells whether the future is done in time. It goes on if the wait ends first. */
   static boolean isDoneWithin(CompletableFuture<?> future, long timeoutMs) {
-    try (var scope = RequestContext.EMPTY.openAlone()) {
+    try (var _ = RequestContext.EMPTY.openAlone()) {
       future.get(timeoutMs, MILLISECONDS);
       return true;
     } catch (InterruptedException e) {
@@ -93,7 +91,7 @@ final class Futures {
 
   /** Waits whatever happens, and throws with the stack of the calling thread. */
   static <T> T resultOf(CompletableFuture<T> future) {
-    try (var scope = RequestContext.EMPTY.openAlone()) {
+    try (var _ = RequestContext.EMPTY.openAlone()) {
       return future.join();
     } catch (CompletionException e) {
       if (e.getCause() instanceof TidemarkException ours) {

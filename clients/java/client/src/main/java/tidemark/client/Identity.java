@@ -60,26 +60,24 @@ final class Identity {
       Endpoint endpoint, Supplier<CompletableFuture<T>> ask, Function<T, String> identityIn) {
     String asked = text();
     return guarded(ask)
-        .thenApply(
-            response -> {
-              String reported = identityIn.apply(response);
-              if (!reported.isEmpty() && !reported.startsWith(text())) {
-                throw otherCluster(endpoint.address() + " belongs to", reported, text());
-              }
-              if (!reported.isEmpty() && endpoint.isConfigured()) {
-                pin.text = reported;
-              }
-              return response;
-            })
-        .exceptionallyCompose(
-            thrown -> {
-              // A node that lacks the nonce catches up only if the request names it.
-              boolean isStale =
-                  Futures.unwrap(thrown) instanceof Failure failure
-                      && failure.foreignIdentity() != null
-                      && !asked.equals(text());
-              return isStale ? verify(endpoint, ask, identityIn) : failedFuture(thrown);
-            });
+        .thenApply(response -> {
+          String reported = identityIn.apply(response);
+          if (!reported.isEmpty() && !reported.startsWith(text())) {
+            throw otherCluster(endpoint.address() + " belongs to", reported, text());
+          }
+          if (!reported.isEmpty() && endpoint.isConfigured()) {
+            pin.text = reported;
+          }
+          return response;
+        })
+        .exceptionallyCompose(thrown -> {
+          // A node that lacks the nonce catches up only if the request names it.
+          boolean isStale =
+              Futures.unwrap(thrown) instanceof Failure failure
+                  && failure.foreignIdentity() != null
+                  && !asked.equals(text());
+          return isStale ? verify(endpoint, ask, identityIn) : failedFuture(thrown);
+        });
   }
 
   void move(String text) {

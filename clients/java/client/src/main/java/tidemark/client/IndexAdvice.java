@@ -56,24 +56,20 @@ final class IndexAdvice {
             new Shape(
                 boundary,
                 criterion.getTagsList().stream()
-                    .map(
-                        tag ->
-                            Names.of(tag)
-                                + " "
-                                + tag.getOperator()
-                                + (isPerType && tag.getKey().equals(Names.TYPE)
-                                    ? tag.getValue()
-                                    : ""))
+                    .map(tag ->
+                        Names.of(tag)
+                            + " "
+                            + tag.getOperator()
+                            + (isPerType && tag.getKey().equals(Names.TYPE) ? tag.getValue() : ""))
                     .collect(Collectors.toSet()));
         if (explained.contains(shape) || explained.size() >= SHAPES_MAX) {
           continue;
         }
         String fields =
             plans(calls, boundary, new Criteria(List.of(criterion))).stream()
-                .flatMap(
-                    plan ->
-                        lacking(plan).stream()
-                            .filter(index -> scans(plan) || index.definition.hasWhere()))
+                .flatMap(plan ->
+                    lacking(plan).stream()
+                        .filter(index -> scans(plan) || index.definition.hasWhere()))
                 .map(Lacking::covered)
                 .collect(Collectors.joining(", "));
         if (explained.add(shape) && !fields.isEmpty()) {
@@ -111,7 +107,7 @@ final class IndexAdvice {
   }
 
   private static Lacking over(List<String> keys) {
-    return new Lacking(Indexes.definition(nameOf(keys), keys).build(), keys.get(keys.size() - 1));
+    return new Lacking(Indexes.definition(nameOf(keys), keys).build(), keys.getLast());
   }
 
   /** For the events of one type that lack fields, which a default has made part of a selection. */
@@ -132,24 +128,20 @@ final class IndexAdvice {
         .filter(tag -> tag.getKey().equals(Names.TYPE) && Criteria.operatorOf(tag).equals("eq"))
         .findFirst()
         .filter(type -> found.size() == 1 && !absent.isEmpty())
-        .map(
-            type -> {
-              var words = new ArrayList<>(List.of("without"));
-              words.addAll(absent.keySet());
-              words.add(type.getValue());
-              var where =
-                  new Criteria(
-                      List.of(
-                          Criterion.newBuilder()
-                              .addTags(type)
-                              .addAllTags(absent.values())
-                              .build()));
-              return new Lacking(
-                  Indexes.definition(nameOf(words), List.of(Names.TYPE))
-                      .setWhere(where.toMessage())
-                      .build(),
-                  "the events without " + String.join(" and ", absent.keySet()));
-            });
+        .map(type -> {
+          var words = new ArrayList<>(List.of("without"));
+          words.addAll(absent.keySet());
+          words.add(type.getValue());
+          var where =
+              new Criteria(
+                  List.of(
+                      Criterion.newBuilder().addTags(type).addAllTags(absent.values()).build()));
+          return new Lacking(
+              Indexes.definition(nameOf(words), List.of(Names.TYPE))
+                  .setWhere(where.toMessage())
+                  .build(),
+              "the events without " + String.join(" and ", absent.keySet()));
+        });
   }
 
   static String nameOf(List<String> keys) {

@@ -37,14 +37,13 @@ final class Jackson3 extends BeanSerializerModifier {
         .map(annotation -> annotation.annotationType().getName())
         .filter(name -> name.startsWith(PACKAGES))
         .findFirst()
-        .ifPresent(
-            name ->
-                LOG.log(
-                    Level.WARNING,
-                    "{0} has the annotation {1} of Jackson 3, which the client ignores: use that"
-                        + " of com.fasterxml.jackson",
-                    type.getName(),
-                    name));
+        .ifPresent(name ->
+            LOG.log(
+                Level.WARNING,
+                "{0} has the annotation {1} of Jackson 3, which the client ignores: use that"
+                    + " of com.fasterxml.jackson",
+                type.getName(),
+                name));
     return writer;
   }
 }

@@ -70,33 +70,31 @@ public final class JdbcStore implements Store<Connection> {
 
   @Override
   public String checkpoint(String name) throws SQLException {
-    return borrow(
-        db -> {
-          // A transaction that stayed open would keep its snapshot.
-          Sql.Undo transaction = db.getAutoCommit() ? () -> {} : db::rollback;
-          try (transaction) {
-            return load(db, name);
-          }
-        });
+    return borrow(db -> {
+      // A transaction that stayed open would keep its snapshot.
+      Sql.Undo transaction = db.getAutoCommit() ? () -> {} : db::rollback;
+      try (transaction) {
+        return load(db, name);
+      }
+    });
   }
 
   @Override
   public boolean advance(String name, String expected, String next, Change<Connection> change)
       throws Exception {
-    return borrow(
-        db -> {
-          Sql.Undo transaction = Sql.transaction(db);
-          try (transaction) {
-            if (!lock(db, name, expected, next.isEmpty())) {
-              return false;
-            }
-            apply(db, name, change);
-            // The checkpoint changes last, so that a commit in the middle cannot skip events.
-            Sql.update(db, SWAP, next, name, expected);
-            db.commit();
-            return true;
-          }
-        });
+    return borrow(db -> {
+      Sql.Undo transaction = Sql.transaction(db);
+      try (transaction) {
+        if (!lock(db, name, expected, next.isEmpty())) {
+          return false;
+        }
+        apply(db, name, change);
+        // The checkpoint changes last, so that a commit in the middle cannot skip events.
+        Sql.update(db, SWAP, next, name, expected);
+        db.commit();
+        return true;
+      }
+    });
   }
 
   /**

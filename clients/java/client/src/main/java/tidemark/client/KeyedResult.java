@@ -100,17 +100,15 @@ record KeyedResult(
 
   private Set<Set<List<String>>> criteriaOf(List<Query> queries) {
     return queries.stream()
-        .flatMap(
-            query ->
-                query.toMessage().getText().isEmpty()
-                    ? query.toMessage().getCriteriaList().stream()
-                    : IndexAdvice.plans(calls.brief(), boundary, query).stream()
-                        .map(CriterionPlan::getCriterion))
-        .map(
-            criterion ->
-                criterion.getTagsList().stream()
-                    .map(tag -> List.of(Names.of(tag), Criteria.operatorOf(tag), tag.getValue()))
-                    .collect(Collectors.toSet()))
+        .flatMap(query ->
+            query.toMessage().getText().isEmpty()
+                ? query.toMessage().getCriteriaList().stream()
+                : IndexAdvice.plans(calls.brief(), boundary, query).stream()
+                    .map(CriterionPlan::getCriterion))
+        .map(criterion ->
+            criterion.getTagsList().stream()
+                .map(tag -> List.of(Names.of(tag), Criteria.operatorOf(tag), tag.getValue()))
+                .collect(Collectors.toSet()))
         .collect(Collectors.toSet());
   }
 }

@@ -148,23 +148,19 @@ final class Loop {
   /** Runs {@code last} on the loop, and waits until the thread has closed its sockets and ended. */
   @SuppressWarnings("FutureReturnValueIgnored")
   void close(Runnable last) {
-    execute(
-        () -> {
-          if (!isClosed) {
-            isClosed = true;
-            try {
-              last.run();
-              List.copyOf(sleepers).forEach(sleeper -> sleeper.complete(null));
-            } finally {
-              // After what gRPC has queued for the connections.
-              execute(
-                  () ->
-                      group
-                          .shutdownGracefully(0, 5, SECONDS)
-                          .addListener(done -> ended.complete(null)));
-            }
-          }
-        });
+    execute(() -> {
+      if (!isClosed) {
+        isClosed = true;
+        try {
+          last.run();
+          List.copyOf(sleepers).forEach(sleeper -> sleeper.complete(null));
+        } finally {
+          // After what gRPC has queued for the connections.
+          execute(() ->
+              group.shutdownGracefully(0, 5, SECONDS).addListener(done -> ended.complete(null)));
+        }
+      }
+    });
     ended.join();
   }
 }

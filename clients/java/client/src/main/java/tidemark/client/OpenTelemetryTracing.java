@@ -12,7 +12,6 @@ import io.opentelemetry.api.trace.StatusCode;
 import io.opentelemetry.api.trace.Tracer;
 import io.opentelemetry.api.trace.propagation.W3CTraceContextPropagator;
 import io.opentelemetry.context.Context;
-import io.opentelemetry.context.Scope;
 import io.opentelemetry.context.propagation.TextMapGetter;
 import java.util.HashMap;
 import java.util.List;
@@ -66,15 +65,12 @@ final class OpenTelemetryTracing extends Tracing {
   }
 
   @Override
-  @SuppressWarnings("try")
   <X extends Exception> void process(List<Event> events, Action<X> action) throws X {
     List<SpanContext> saves =
         events.stream()
             .filter(event -> event.traceparent().isPresent())
-            .map(
-                event ->
-                    W3CTraceContextPropagator.getInstance()
-                        .extract(Context.root(), event, OF_EVENT))
+            .map(event ->
+                W3CTraceContextPropagator.getInstance().extract(Context.root(), event, OF_EVENT))
             .map(context -> Span.fromContext(context).getSpanContext())
             .filter(SpanContext::isValid)
             .distinct()
@@ -95,7 +91,7 @@ final class OpenTelemetryTracing extends Tracing {
     Span span = builder.startSpan();
 
     boolean isDone = false;
-    try (Scope current = span.makeCurrent()) {
+    try (var _ = span.makeCurrent()) {
       action.run();
       isDone = true;
     } finally {

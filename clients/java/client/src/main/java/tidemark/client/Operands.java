@@ -37,11 +37,10 @@ final class Operands {
    */
   static Object typed(Property property, Object given) {
     return convert(property, given)
-        .orElseThrow(
-            () ->
-                new IllegalArgumentException(
-                    "no event can match, because the field has the type %s: give such a value"
-                        .formatted(property.type.getRawClass().getSimpleName())));
+        .orElseThrow(() ->
+            new IllegalArgumentException(
+                "no event can match, because the field has the type %s: give such a value"
+                    .formatted(property.type.getRawClass().getSimpleName())));
   }
 
   /** The stored forms that decode to the value, the current one first. */
@@ -94,15 +93,13 @@ final class Operands {
                 && !isNumber(property)
                 && Stream.of(prefix, "Sample 1")
                     .map(TextNode::new)
-                    .allMatch(
-                        text ->
-                            property
-                                .decode(text)
-                                .map(
-                                    value ->
-                                        isSameText(innerOf(value), text)
-                                            && property.encode(value).equals(text))
-                                .orElse(wrapsText(property))));
+                    .allMatch(text ->
+                        property
+                            .decode(text)
+                            .map(value ->
+                                isSameText(innerOf(value), text)
+                                    && property.encode(value).equals(text))
+                            .orElse(wrapsText(property))));
     if (!isText) {
       throw new IllegalArgumentException(
           "the field is not stored as its own text: use eq() or in()");
@@ -157,22 +154,20 @@ final class Operands {
     // Jackson is lenient: it takes a number for a constant or a boolean, and any text for a time.
     return property
         .decode(json)
-        .filter(
-            value ->
-                isSameText(property.encode(value), json)
-                    || (json.isTextual() && property.encode(value).isTextual())
-                    || (json.isTextual() && value instanceof Number));
+        .filter(value ->
+            isSameText(property.encode(value), json)
+                || (json.isTextual() && property.encode(value).isTextual())
+                || (json.isTextual() && value instanceof Number));
   }
 
   private static Optional<Object> numberOf(Property property, BigDecimal number) {
     try {
       Object value = Jackson.convertNumber(number, property.valueClass());
       return Optional.of(value)
-          .filter(
-              exact ->
-                  value instanceof Double
-                      || value instanceof Float
-                      || decimalOf(value).compareTo(number) == 0);
+          .filter(exact ->
+              value instanceof Double
+                  || value instanceof Float
+                  || decimalOf(value).compareTo(number) == 0);
     } catch (IllegalArgumentException outOfRange) {
       return Optional.empty();
     }

@@ -51,14 +51,13 @@ public final class ParkedEvents {
             ListParkedResponse::hasNextPosition,
             page -> request.setFromPosition(page.getNextPosition()))
         .flatMap(page -> page.getEventsList().stream())
-        .map(
-            one ->
-                new Parked(
-                    one.hasEvent() ? Optional.of(Event.of(one.getEvent())) : Optional.empty(),
-                    Position.of(one.getPosition()),
-                    one.getAttempts(),
-                    one.getReason(),
-                    Time.instantOf(one.getParkedAt())));
+        .map(one ->
+            new Parked(
+                one.hasEvent() ? Optional.of(Event.of(one.getEvent())) : Optional.empty(),
+                Position.of(one.getPosition()),
+                one.getAttempts(),
+                one.getReason(),
+                Time.instantOf(one.getParkedAt())));
   }
 
   /** Delivers all again. */

@@ -11,6 +11,7 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
@@ -96,21 +97,19 @@ final class Pool implements Link.Inquiry {
     return connector
         .loop
         .within(Math.min(need.patienceMs, deadline - now()), handshake.ended)
-        .thenCompose(
-            failure -> {
-              if (failure != null
-                  && failure.isAboutCaller()
-                  && need.isForAnybody
-                  && link.takesCalls()) {
-                return send.apply(link);
-              }
-              if (failure != null
-                  && (!failure.isAboutCaller()
-                      || handshake.authorization.equals(need.authorization))) {
-                throw failure;
-              }
-              return use(need, deadline, send);
-            });
+        .thenCompose(failure -> {
+          if (failure != null
+              && failure.isAboutCaller()
+              && need.isForAnybody
+              && link.takesCalls()) {
+            return send.apply(link);
+          }
+          if (failure != null
+              && (!failure.isAboutCaller() || handshake.authorization.equals(need.authorization))) {
+            throw failure;
+          }
+          return use(need, deadline, send);
+        });
   }
 
   /** Counts a request as an upload until its response has come, if it is that large. */
@@ -138,7 +137,7 @@ final class Pool implements Link.Inquiry {
   }
 
   private boolean isCurrent(Link link) {
-    if (link.tls != tls() || !link.takesCalls()) {
+    if (!Objects.equals(link.tls, tls()) || !link.takesCalls()) {
       link.retire();
     }
     return link.takesCalls();
@@ -230,9 +229,8 @@ final class Pool implements Link.Inquiry {
       return guarded(elsewhere);
     }
     return guarded(() -> send.apply(silent))
-        .exceptionallyCompose(
-            thrown ->
-                silent.canPing() || silent.isDropped() ? failedFuture(thrown) : elsewhere.get());
+        .exceptionallyCompose(thrown ->
+            silent.canPing() || silent.isDropped() ? failedFuture(thrown) : elsewhere.get());
   }
 
   @Override
@@ -252,12 +250,11 @@ final class Pool implements Link.Inquiry {
     probing.add(second);
     PingRequest request = PingRequest.getDefaultInstance();
     return guarded(() -> second.probe(EventStoreGrpc.getPingMethod(), request, headers, deadline))
-        .handle(
-            (response, thrown) -> {
-              probing.remove(second);
-              second.drop();
-              return thrown == null && response.getPayload().toStringUtf8().equals("moving");
-            });
+        .handle((response, thrown) -> {
+          probing.remove(second);
+          second.drop();
+          return thrown == null && response.getPayload().toStringUtf8().equals("moving");
+        });
   }
 
   private void sweep() {

@@ -110,24 +110,20 @@ public final class Projection<E, T> {
    */
   public void run() {
     var run = new ProjectionRun<>(this, Time.FOREVER);
-    run.reporting(
-        () -> {
-          while (!Thread.currentThread().isInterrupted()) {
-            try {
-              run.follow(null);
-            } catch (UnavailableException e) {
-              LOG.log(
-                  Level.WARNING,
-                  "the projection {0} waits for the cluster: {1}",
-                  name,
-                  e.getMessage());
-            } catch (CancellationException e) {
-              if (!Thread.currentThread().isInterrupted()) {
-                throw e;
-              }
-            }
+    run.reporting(() -> {
+      while (!Thread.currentThread().isInterrupted()) {
+        try {
+          run.follow(null);
+        } catch (UnavailableException e) {
+          LOG.log(
+              Level.WARNING, "the projection {0} waits for the cluster: {1}", name, e.getMessage());
+        } catch (CancellationException e) {
+          if (!Thread.currentThread().isInterrupted()) {
+            throw e;
           }
-        });
+        }
+      }
+    });
   }
 
   /** Gives what calls {@link #run}, and can be stopped and started again. It is not started yet. */
@@ -146,18 +142,17 @@ public final class Projection<E, T> {
    */
   public void catchUp() {
     var run = new ProjectionRun<>(this, client.calls.timeoutMs());
-    run.reporting(
-        () -> {
-          Position target = latestMatch(client);
-          boolean isDone = false;
-          while (!isDone) {
-            isDone =
-                run.follow(target)
-                    || (run.isStandingBy()
-                        && run.patience.outlast(
-                            () -> shows(target, client.calls, History.of(client.calls, boundary))));
-          }
-        });
+    run.reporting(() -> {
+      Position target = latestMatch(client);
+      boolean isDone = false;
+      while (!isDone) {
+        isDone =
+            run.follow(target)
+                || (run.isStandingBy()
+                    && run.patience.outlast(
+                        () -> shows(target, client.calls, History.of(client.calls, boundary))));
+      }
+    });
   }
 
   /**

@@ -154,7 +154,7 @@ final class ProjectionRun<E, T> {
   }
 
   private Position endOf(List<Event> events) {
-    return events.isEmpty() ? checkpoint.position() : events.get(events.size() - 1).position();
+    return events.isEmpty() ? checkpoint.position() : events.getLast().position();
   }
 
   /** Returns false if the instance before has gone on meanwhile. */
@@ -186,8 +186,7 @@ final class ProjectionRun<E, T> {
       List<Event> events, Position reached, boolean hasCaughtUp, Position target) {
     Checkpoint next =
         checkpoint.movedTo(
-            reached,
-            events.isEmpty() ? checkpoint.applied() : events.get(events.size() - 1).position());
+            reached, events.isEmpty() ? checkpoint.applied() : events.getLast().position());
     String text = next.text();
     if (!(text.equals(stored)
         ? projection.database.checkpoint().equals(stored)
@@ -241,9 +240,8 @@ final class ProjectionRun<E, T> {
             read.from(last.position()).count(2).consistency(Consistency.atLeast(last.position()));
     try {
       return projection.client.read(projection.boundary, projection.events, next).toList().stream()
-          .noneMatch(
-              event ->
-                  event.position().isAfter(last.position()) && WholeSaves.isOneSave(event, last));
+          .noneMatch(event ->
+              event.position().isAfter(last.position()) && WholeSaves.isOneSave(event, last));
     } catch (ApiException e) {
       // A new subscription shows the end of the save when it catches up.
       throw e.reason() == Reason.PERMISSION_DENIED ? new ProbeDenied() : e;

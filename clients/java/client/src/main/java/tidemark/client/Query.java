@@ -87,18 +87,11 @@ public sealed class Query implements Facts permits Criteria, Selection {
       return message.getText();
     }
     return message.getCriteriaList().stream()
-        .map(
-            criterion ->
-                criterion.getTagsList().stream()
-                    .map(
-                        tag ->
-                            Names.of(tag)
-                                + " "
-                                + Criteria.operatorOf(tag)
-                                + " \""
-                                + tag.getValue()
-                                + '"')
-                    .collect(Collectors.joining(" and ")))
+        .map(criterion ->
+            criterion.getTagsList().stream()
+                .map(tag ->
+                    Names.of(tag) + " " + Criteria.operatorOf(tag) + " \"" + tag.getValue() + '"')
+                .collect(Collectors.joining(" and ")))
         .collect(Collectors.joining(" or "));
   }
 }

@@ -12,7 +12,7 @@ import java.util.concurrent.Executor;
  * gets it. An event keeps its own attributes and metadata of the same names.
  *
  * <pre>{@code
- * try (var scope = RequestContext.EMPTY.withCorrelationId(id).withUser(user).open()) {
+ * try (var _ = RequestContext.EMPTY.withCorrelationId(id).withUser(user).open()) {
  *   client.execute("bank", transfer);
  * }
  * }</pre>
@@ -28,7 +28,6 @@ import java.util.concurrent.Executor;
  *     _user}
  * @param metadata is stored as the member {@code _context} of an event's metadata
  */
-@SuppressWarnings("try")
 public record RequestContext(
     String correlationId, String causationId, String user, Map<String, String> metadata) {
   /** Sets nothing. */
@@ -96,7 +95,7 @@ public record RequestContext(
   /** A task that runs in exactly this context, on any thread. */
   public Runnable wrap(Runnable task) {
     return () -> {
-      try (Scope scope = openAlone()) {
+      try (var _ = openAlone()) {
         task.run();
       }
     };
@@ -105,7 +104,7 @@ public record RequestContext(
   /** As {@link #wrap(Runnable)}, for a task with a result. */
   public <T> Callable<T> wrap(Callable<T> task) {
     return () -> {
-      try (Scope scope = openAlone()) {
+      try (var _ = openAlone()) {
         return task.call();
       }
     };

@@ -120,12 +120,11 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
                       .thenCompose(fits -> sendTo(node, traced, attempt)));
         };
     CompletableFuture<WriteResult> sent =
-        cluster.loop.submit(
-            result -> {
-              attempts.beginUpload(requestBytes, result);
-              cluster.room.enter(
-                  attempts.deadline, result, () -> attempts.repeat(result, Map.of(), call));
-            });
+        cluster.loop.submit(result -> {
+          attempts.beginUpload(requestBytes, result);
+          cluster.room.enter(
+              attempts.deadline, result, () -> attempts.repeat(result, Map.of(), call));
+        });
     var written = new CompletableFuture<Written>();
     onDone(
         sent,
@@ -159,12 +158,11 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
 
   private static CompletableFuture<WriteResult> ifKeyReused(
       CompletableFuture<WriteResult> sent, Function<Failure, CompletableFuture<WriteResult>> next) {
-    return sent.exceptionallyCompose(
-        thrown ->
-            Futures.unwrap(thrown) instanceof Failure failure
-                    && failure.reason() == Reason.IDEMPOTENCY_KEY_REUSED
-                ? next.apply(failure)
-                : failedFuture(thrown));
+    return sent.exceptionallyCompose(thrown ->
+        Futures.unwrap(thrown) instanceof Failure failure
+                && failure.reason() == Reason.IDEMPOTENCY_KEY_REUSED
+            ? next.apply(failure)
+            : failedFuture(thrown));
   }
 
   /**
@@ -177,20 +175,18 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
             .setIdempotencyKey(request.getIdempotencyKey())
             .setFingerprint(request.getFingerprint());
     return node.unary(EventStoreGrpc.getGetWriteResultMethod(), lookup.build(), attempt)
-        .exceptionallyCompose(
-            thrown -> {
-              boolean isOlderNode =
-                  Futures.unwrap(thrown) instanceof Failure failure
-                      && failure.code() == Status.Code.UNIMPLEMENTED;
-              return failedFuture(isOlderNode ? refusal : thrown);
-            })
-        .thenApply(
-            first -> {
-              if (!first.getFingerprintMatches()) {
-                throw refusal;
-              }
-              return first.getWritten().toBuilder().setAlreadyApplied(true).build();
-            });
+        .exceptionallyCompose(thrown -> {
+          boolean isOlderNode =
+              Futures.unwrap(thrown) instanceof Failure failure
+                  && failure.code() == Status.Code.UNIMPLEMENTED;
+          return failedFuture(isOlderNode ? refusal : thrown);
+        })
+        .thenApply(first -> {
+          if (!first.getFingerprintMatches()) {
+            throw refusal;
+          }
+          return first.getWritten().toBuilder().setAlreadyApplied(true).build();
+        });
   }
 
   private static boolean isUnknown(Throwable thrown, Attempts attempts) {

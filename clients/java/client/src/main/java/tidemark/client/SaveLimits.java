@@ -38,18 +38,17 @@ final class SaveLimits {
             EventStoreGrpc.getGetServerInfoMethod(),
             GetServerInfoRequest.getDefaultInstance(),
             attempt)
-        .handle(
-            (info, thrown) -> {
-              if (thrown == null) {
-                node.limits = info.getLimits();
-                exceeded(save, node.limits).ifPresent(SaveLimits::refuse);
-              } else if (!(Futures.unwrap(thrown) instanceof Failure failure)) {
-                throw new CompletionException(Futures.unwrap(thrown));
-              } else if (failure.outcome != Failure.Outcome.REFUSED) {
-                throw failure.beforeSending();
-              }
-              return null;
-            });
+        .handle((info, thrown) -> {
+          if (thrown == null) {
+            node.limits = info.getLimits();
+            exceeded(save, node.limits).ifPresent(SaveLimits::refuse);
+          } else if (!(Futures.unwrap(thrown) instanceof Failure failure)) {
+            throw new CompletionException(Futures.unwrap(thrown));
+          } else if (failure.outcome != Failure.Outcome.REFUSED) {
+            throw failure.beforeSending();
+          }
+          return null;
+        });
   }
 
   private static void refuse(LimitExceeded limit) {

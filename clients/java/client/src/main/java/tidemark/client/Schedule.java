@@ -57,13 +57,12 @@ public final class Schedule {
             ListScheduledResponse::hasNextPosition,
             page -> request.setFromPosition(page.getNextPosition()))
         .flatMap(page -> page.getEventsList().stream())
-        .map(
-            event ->
-                new Scheduled(
-                    Event.of(event),
-                    event.hasCondition()
-                        ? OptionalLong.of(event.getCondition().getHandle())
-                        : OptionalLong.empty()));
+        .map(event ->
+            new Scheduled(
+                Event.of(event),
+                event.hasCondition()
+                    ? OptionalLong.of(event.getCondition().getHandle())
+                    : OptionalLong.empty()));
   }
 
   /** Cancels the event at this position. It throws {@link ApiException} if that is too late. */

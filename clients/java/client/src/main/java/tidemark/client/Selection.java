@@ -201,13 +201,11 @@ public final class Selection<E> extends Query {
 
   private static <T> Map<String, Set<T>> union(Map<String, Set<T>> one, Map<String, Set<T>> other) {
     var all = new HashMap<>(one);
-    other.forEach(
-        (type, fields) ->
-            all.merge(
-                type,
-                fields,
-                (old, more) ->
-                    Stream.concat(old.stream(), more.stream()).collect(Collectors.toSet())));
+    other.forEach((type, fields) ->
+        all.merge(
+            type,
+            fields,
+            (old, more) -> Stream.concat(old.stream(), more.stream()).collect(Collectors.toSet())));
     return all;
   }
 }

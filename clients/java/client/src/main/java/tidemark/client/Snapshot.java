@@ -45,15 +45,14 @@ record Snapshot(Calls calls, Cached<?> cached, String formerName) {
       return otherwise;
     }
     var task =
-        new FutureTask<>(
-            () -> {
-              states.storeCalls.acquire();
-              try {
-                return use.call();
-              } finally {
-                states.storeCalls.release();
-              }
-            });
+        new FutureTask<>(() -> {
+          states.storeCalls.acquire();
+          try {
+            return use.call();
+          } finally {
+            states.storeCalls.release();
+          }
+        });
     Loop.daemons("tidemark-snapshots").newThread(task).start();
     try {
       return task.get(calls.timeoutMs() / 5, TimeUnit.MILLISECONDS);

@@ -61,27 +61,30 @@ final class StableJson {
     var member = new StringBuilder();
     for (int at = 0; at < text.length(); at++) {
       char next = text.charAt(at);
-      if (next == '"') {
-        int first = at++;
-        while (text.charAt(at) != '"') {
-          at += text.charAt(at) == '\\' ? 2 : 1;
-        }
-        member.append(text, first, at + 1);
-      } else if (next == '{' || next == '[') {
-        open.push(new Open(at, member.append(next), new ArrayList<>()));
-        member = new StringBuilder();
-      } else if (next == ',' || next == '}' || next == ']') {
-        open.element().members.add(member.toString());
-        member.setLength(0);
-        if (next != ',') {
-          Open ended = open.pop();
-          if (offsets.contains(ended.offset)) {
-            ended.members.sort(ORDER);
+      switch (next) {
+        case '"' -> {
+          int first = at++;
+          while (text.charAt(at) != '"') {
+            at += text.charAt(at) == '\\' ? 2 : 1;
           }
-          member = ended.outer.append(String.join(",", ended.members)).append(next);
+          member.append(text, first, at + 1);
         }
-      } else {
-        member.append(next);
+        case '{', '[' -> {
+          open.push(new Open(at, member.append(next), new ArrayList<>()));
+          member = new StringBuilder();
+        }
+        case ',', '}', ']' -> {
+          open.element().members.add(member.toString());
+          member.setLength(0);
+          if (next != ',') {
+            Open ended = open.pop();
+            if (offsets.contains(ended.offset)) {
+              ended.members.sort(ORDER);
+            }
+            member = ended.outer.append(String.join(",", ended.members)).append(next);
+          }
+        }
+        default -> member.append(next);
       }
     }
     return member.toString();

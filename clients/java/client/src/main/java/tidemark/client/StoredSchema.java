@@ -165,11 +165,10 @@ final class StoredSchema {
         .filter(stored -> !stored.isMissingNode())
         .findFirst()
         .filter(stored -> stored.isValueNode() && !stored.isNull())
-        .map(
-            stored ->
-                stored.isIntegralNumber() && INTEGERS.contains(type)
-                    ? "integer"
-                    : stored.getNodeType().name().toLowerCase(Locale.ROOT))
+        .map(stored ->
+            stored.isIntegralNumber() && INTEGERS.contains(type)
+                ? "integer"
+                : stored.getNodeType().name().toLowerCase(Locale.ROOT))
         .ifPresent(name -> schema.putArray("type").add(name));
     return StoredForms.pinned(schema, StoredForms.of(type, rewrite));
   }

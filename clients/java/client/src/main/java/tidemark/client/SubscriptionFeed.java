@@ -145,7 +145,7 @@ final class SubscriptionFeed
       position = Position.of(response.getHeartbeat().getPosition());
     }
     if (!items.isEmpty()) {
-      position = items.get(items.size() - 1).position();
+      position = items.getLast().position();
       lastEvent = response.hasEvents() ? position : lastEvent;
     }
     return new Batch(items, position, incarnation + "@" + (pin == null ? "" : pin.text), response);

@@ -125,12 +125,11 @@ final class Topology {
     Identity.Pin pin = identity.pin;
     List<CompletableFuture<Answer>> asked = List.copyOf(nodes).stream().map(Topology::ask).toList();
     return CompletableFuture.allOf(asked.toArray(CompletableFuture<?>[]::new))
-        .thenCompose(
-            all ->
-                // Another round may have moved the client meanwhile.
-                identity.pin == pin
-                    ? conclude(asked.stream().map(CompletableFuture::join).toList())
-                    : refresh());
+        .thenCompose(all ->
+            // Another round may have moved the client meanwhile.
+            identity.pin == pin
+                ? conclude(asked.stream().map(CompletableFuture::join).toList())
+                : refresh());
   }
 
   /** Follows the leader until the client closes. */
@@ -161,12 +160,11 @@ final class Topology {
     var request = GetClusterInfoRequest.getDefaultInstance();
     return guarded(
             () -> witness.get().unary(ClusterGrpc.getGetClusterInfoMethod(), request, attempt))
-        .handle(
-            (info, thrown) ->
-                thrown == null
-                    && info.getTerm() > known.term
-                    && info.getLeaderId() != 0
-                    && info.getLeaderId() != known.id);
+        .handle((info, thrown) ->
+            thrown == null
+                && info.getTerm() > known.term
+                && info.getLeaderId() != 0
+                && info.getLeaderId() != known.id);
   }
 
   /** While nothing is wrong it is enough that the preferred node says that it leads. */
@@ -354,9 +352,7 @@ final class Topology {
 
   private static CompletableFuture<Answer> ask(Node node) {
     return node.clusterInfo(now() + INFO_TIMEOUT_MS)
-        .handle(
-            (info, thrown) ->
-                new Answer(
-                    node, info, thrown == null ? null : Failure.from(Futures.unwrap(thrown))));
+        .handle((info, thrown) ->
+            new Answer(node, info, thrown == null ? null : Failure.from(Futures.unwrap(thrown))));
   }
 }

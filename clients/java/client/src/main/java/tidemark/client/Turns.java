@@ -3,11 +3,11 @@ package tidemark.client;
 import static tidemark.client.Futures.onDone;
 import static tidemark.client.Time.now;
 
-import java.util.LinkedHashSet;
+import java.util.ArrayDeque;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Set;
+import java.util.Queue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -21,7 +21,7 @@ final class Turns {
   private static final long TURN_MAX_MS = 1000;
 
   /** It exists while a decision has the turn. */
-  private record Line(List<?> keys, Set<CompletableFuture<Turn>> waiting) {}
+  private record Line(List<?> keys, Queue<CompletableFuture<Turn>> waiting) {}
 
   private final Loop loop;
   private final Map<Object, Line> lines = new ConcurrentHashMap<>();
@@ -46,29 +46,27 @@ final class Turns {
 
   private Turn enter(List<?> keys, long deadline, boolean mayOpen) {
     return Futures.await(
-        loop.<Turn>submit(
-            admitted -> {
-              Line line =
-                  keys.stream().map(lines::get).filter(Objects::nonNull).findFirst().orElse(null);
-              if (line != null) {
-                line.waiting.add(admitted);
-                CompletableFuture<Void> patience = loop.sleep(deadline - now());
-                onDone(patience, (over, never) -> admitted.complete(null));
-                onDone(admitted, (turn, thrown) -> loop.execute(() -> patience.complete(null)));
-              } else if (mayOpen) {
-                var opened = new Line(keys, new LinkedHashSet<>(List.of(admitted)));
-                keys.forEach(key -> lines.put(key, opened));
-                pass(opened);
-              } else {
-                admitted.complete(null);
-              }
-            }));
+        loop.<Turn>submit(admitted -> {
+          Line line =
+              keys.stream().map(lines::get).filter(Objects::nonNull).findFirst().orElse(null);
+          if (line != null) {
+            line.waiting.add(admitted);
+            CompletableFuture<Void> patience = loop.sleep(deadline - now());
+            onDone(patience, (over, never) -> admitted.complete(null));
+            onDone(admitted, (turn, thrown) -> loop.execute(() -> patience.complete(null)));
+          } else if (mayOpen) {
+            var opened = new Line(keys, new ArrayDeque<>(List.of(admitted)));
+            keys.forEach(key -> lines.put(key, opened));
+            pass(opened);
+          } else {
+            admitted.complete(null);
+          }
+        }));
   }
 
   private void pass(Line line) {
-    for (var waiting = line.waiting.iterator(); waiting.hasNext(); ) {
-      CompletableFuture<Turn> next = waiting.next();
-      waiting.remove();
+    while (!line.waiting.isEmpty()) {
+      CompletableFuture<Turn> next = line.waiting.remove();
       var turn = new Turn(line);
       if (next.complete(turn)) {
         turn.limit = loop.schedule(TURN_MAX_MS, turn::end);
@@ -94,11 +92,10 @@ final class Turns {
     /** Any thread may call it, also twice. */
     void end() {
       if (!isOver.getAndSet(true)) {
-        loop.execute(
-            () -> {
-              limit.cancel();
-              pass(line);
-            });
+        loop.execute(() -> {
+          limit.cancel();
+          pass(line);
+        });
       }
     }
   }

@@ -139,16 +139,15 @@ final class TypedModule extends SimpleModule {
         return super.deserialize(json, context);
       }
       var data = (ObjectNode) context.readTree(json);
-      formerNames.forEach(
-          (name, former) -> {
-            for (String each : former) {
-              JsonNode value = data.remove(each);
-              if (value != null
-                  && (!data.has(name) || (!hasValue(data.get(name)) && hasValue(value)))) {
-                data.set(name, value);
-              }
-            }
-          });
+      formerNames.forEach((name, former) -> {
+        for (String each : former) {
+          JsonNode value = data.remove(each);
+          if (value != null
+              && (!data.has(name) || (!hasValue(data.get(name)) && hasValue(value)))) {
+            data.set(name, value);
+          }
+        }
+      });
       try (JsonParser renamed = data.traverse(json.getCodec())) {
         renamed.nextToken();
         return super.deserialize(renamed, context);

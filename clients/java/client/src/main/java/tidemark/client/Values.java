@@ -72,8 +72,8 @@ final class Values {
   }
 
   /**
-   * The fewest digits that give the same double. Before Java 19, {@code Double.toString} may write
-   * more.
+   * The fewest digits that give the same double. {@code Double.toString} writes two where one is
+   * enough, as in 4.9E-324, and rounds a tie to an even digit.
    */
   static String decimal(double value) {
     if (!Double.isFinite(value)) {

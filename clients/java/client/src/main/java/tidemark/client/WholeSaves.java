@@ -56,7 +56,7 @@ final class WholeSaves {
     }
     int held = pending.size();
     batch.items().forEach(item -> pending.add((Event) item));
-    Event last = pending.get(pending.size() - 1);
+    Event last = pending.getLast();
     boolean isWhole =
         message.getEvents().hasHasMore()
             ? !message.getEvents().getHasMore()

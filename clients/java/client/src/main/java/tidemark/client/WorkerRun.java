@@ -282,9 +282,8 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
     loop.execute(() -> finished(id, verdict));
   }
 
-  @SuppressWarnings("try")
   private SettleRequest run(Work work) {
-    try (var scope = (options.passesContext ? work.asCause() : RequestContext.EMPTY).openAlone()) {
+    try (var _ = (options.passesContext ? work.asCause() : RequestContext.EMPTY).openAlone()) {
       calls.cluster().settings.tracing().process(List.of(work.event()), () -> handler.handle(work));
       return Session.ACK;
     } catch (Throwable thrown) {
@@ -325,14 +324,13 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
         loop.schedule(
             quarterMs,
             () -> {
-              inProgress.replaceAll(
-                  (id, delivery) -> {
-                    if (delivery.session != current || now() < delivery.since + quarterMs) {
-                      return delivery;
-                    }
-                    settle(delivery, Session.EXTEND, extended -> {});
-                    return new Delivery(id, current, delivery.tag, now());
-                  });
+              inProgress.replaceAll((id, delivery) -> {
+                if (delivery.session != current || now() < delivery.since + quarterMs) {
+                  return delivery;
+                }
+                settle(delivery, Session.EXTEND, extended -> {});
+                return new Delivery(id, current, delivery.tag, now());
+              });
               keepExtending(current);
             });
   }

@@ -24,27 +24,26 @@ class AttemptsTest extends Support {
     JsonNode table = vectors("attempts.json");
     String[] nodes = elements(table.get("nodes")).map(JsonNode::asText).toArray(String[]::new);
     return elements(table.get("attempts"))
-        .map(
-            row ->
-                dynamicTest(
-                    row.get("name").asText(),
-                    () -> {
-                      Failure failure = failureIn(row);
-                      try (var client = Client.create(new Options().addresses(nodes))) {
-                        List<?> concluded =
-                            client
-                                .calls
-                                .loop()
-                                .await(() -> completedFuture(conclude(client.calls, failure)));
-                        assertEquals(
-                            List.of(
-                                row.get("again").asText(),
-                                row.get("may_be_written").asBoolean(),
-                                row.get("goes_to").asText(),
-                                row.get("is_avoided").asBoolean()),
-                            concluded);
-                      }
-                    }));
+        .map(row ->
+            dynamicTest(
+                row.get("name").asText(),
+                () -> {
+                  Failure failure = failureIn(row);
+                  try (var client = Client.create(new Options().addresses(nodes))) {
+                    List<?> concluded =
+                        client
+                            .calls
+                            .loop()
+                            .await(() -> completedFuture(conclude(client.calls, failure)));
+                    assertEquals(
+                        List.of(
+                            row.get("again").asText(),
+                            row.get("may_be_written").asBoolean(),
+                            row.get("goes_to").asText(),
+                            row.get("is_avoided").asBoolean()),
+                        concluded);
+                  }
+                }));
   }
 
   @Test

@@ -30,13 +30,12 @@ class CheckpointTest extends Projecting {
     JsonNode vectors = vectors("checkpoints.json");
     List<Ancestor> ancestors =
         elements(vectors.get("ancestors"))
-            .map(
-                each ->
-                    Ancestor.newBuilder()
-                        .setClusterIdentity(each.get("cluster_identity").asText())
-                        .setLastEventId(each.get("last_event_id").asLong())
-                        .setClockMs(each.get("clock_ms").asLong())
-                        .build())
+            .map(each ->
+                Ancestor.newBuilder()
+                    .setClusterIdentity(each.get("cluster_identity").asText())
+                    .setLastEventId(each.get("last_event_id").asLong())
+                    .setClockMs(each.get("clock_ms").asLong())
+                    .build())
             .toList();
     for (JsonNode row : vectors.get("cases")) {
       var history =

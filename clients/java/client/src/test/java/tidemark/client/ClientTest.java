@@ -88,11 +88,8 @@ class ClientTest extends Support {
   void callbacksOfAsynchronousSavesMayWaitForTheClient() {
     var saves =
         IntStream.range(0, 100)
-            .mapToObj(
-                n ->
-                    client
-                        .saveAsync(boundary, PAID)
-                        .thenApply(first -> client.save(boundary, PAID)))
+            .mapToObj(n ->
+                client.saveAsync(boundary, PAID).thenApply(first -> client.save(boundary, PAID)))
             .toList();
     assertEquals(100, saves.stream().map(CompletableFuture::join).distinct().count());
     assertEquals(200, client.count(boundary, everyEvent()));
@@ -249,18 +246,14 @@ class ClientTest extends Support {
     other.saveAsync(boundary, PAID).join();
     var handling = new CountDownLatch(1);
     Future<?> worker =
-        inBackground(
-            () ->
-                other
-                    .worker(
-                        boundary,
-                        "g",
-                        options -> options.create(group -> group.after(Position.START)))
-                    .run(
-                        work -> {
-                          handling.countDown();
-                          new CountDownLatch(1).await();
-                        }));
+        inBackground(() ->
+            other
+                .worker(
+                    boundary, "g", options -> options.create(group -> group.after(Position.START)))
+                .run(work -> {
+                  handling.countDown();
+                  new CountDownLatch(1).await();
+                }));
     until(() -> handling.getCount() == 0);
     assertFalse(before.containsAll(threads.get()));
     other.close();

@@ -40,13 +40,12 @@ class ModelsTest extends Support {
   private static Command book(String room, String guest) {
     return bookings("room", room)
         .and(bookings("guest", guest), Integer::sum)
-        .decide(
-            taken -> {
-              if (taken > 0) {
-                throw new IllegalStateException("taken");
-              }
-              return List.of(TYPES.encode(new Booked(room, guest)));
-            });
+        .decide(taken -> {
+          if (taken > 0) {
+            throw new IllegalStateException("taken");
+          }
+          return List.of(TYPES.encode(new Booked(room, guest)));
+        });
   }
 
   record Rooms(Map<String, Object> guests) {}
@@ -138,10 +137,8 @@ class ModelsTest extends Support {
   void rivalsGetOneRoomAndAreToldOnceOfEachScan(Fixture hotel) {
     List<Future<Decided>> rivals =
         IntStream.range(0, 8)
-            .mapToObj(
-                n ->
-                    inBackground(
-                        () -> hotel.client().execute(hotel.boundary(), book("r1", "g" + n))))
+            .mapToObj(n ->
+                inBackground(() -> hotel.client().execute(hotel.boundary(), book("r1", "g" + n))))
             .toList();
     until(() -> rivals.stream().allMatch(Future::isDone));
     assertEquals(

@@ -46,13 +46,12 @@ class PostgresTest extends Projecting {
     var restarts = new AtomicBoolean(true);
     Future<?> run =
         running(
-            projection(
-                (db, batch) -> {
-                  insert(db, batch);
-                  if (restarts.getAndSet(false)) {
-                    restart();
-                  }
-                }));
+            projection((db, batch) -> {
+              insert(db, batch);
+              if (restarts.getAndSet(false)) {
+                restart();
+              }
+            }));
     save(1, 2);
     projection().await(PATIENCE);
     assertEquals("1,2", numbers());
@@ -65,25 +64,23 @@ class PostgresTest extends Projecting {
     var fails = new AtomicBoolean(true);
     Future<?> run =
         running(
-            projection(
-                (db, batch) -> {
-                  insert(db, batch);
-                  if (fails.getAndSet(false)) {
-                    throw new IllegalStateException(
-                        new SQLException("wrapped by a framework", "40001"));
-                  }
-                }));
+            projection((db, batch) -> {
+              insert(db, batch);
+              if (fails.getAndSet(false)) {
+                throw new IllegalStateException(
+                    new SQLException("wrapped by a framework", "40001"));
+              }
+            }));
     save(1);
     projection().await(PATIENCE);
     projection()
-        .reset(
-            db -> {
-              clear(db);
-              save(2);
-              while (Sql.column(db, "SELECT pid FROM pg_locks WHERE NOT granted").isEmpty()) {
-                Thread.sleep(5);
-              }
-            });
+        .reset(db -> {
+          clear(db);
+          save(2);
+          while (Sql.column(db, "SELECT pid FROM pg_locks WHERE NOT granted").isEmpty()) {
+            Thread.sleep(5);
+          }
+        });
     projection().await(PATIENCE);
     assertEquals("1,2", numbers());
     assertFalse(run.isDone());

@@ -39,12 +39,11 @@ class ProgramsTest extends Support {
               "g",
               options ->
                   options.create(group -> group.query(Query.tag("n").eq(1)).after(Position.START)));
-      worker.run(
-          work -> {
-            System.out.println(work.event().text());
-            System.out.println(RequestContext.of(work.event()).metadata());
-            worker.stop();
-          });
+      worker.run(work -> {
+        System.out.println(work.event().text());
+        System.out.println(RequestContext.of(work.event()).metadata());
+        worker.stop();
+      });
       try {
         NewEvent.json("A", Map.of());
       } catch (IllegalStateException e) {

@@ -59,11 +59,10 @@ class ProjectionTest extends Projecting {
     assertFails(
         ProjectionException.class,
         "no such table",
-        projection(
-                (db, batch) -> {
-                  insert(db, batch);
-                  execute(db, "DELETE FROM missing");
-                })
+        projection((db, batch) -> {
+          insert(db, batch);
+          execute(db, "DELETE FROM missing");
+        })
             ::catchUp);
     assertFails(
         ProjectionException.class,
@@ -96,13 +95,12 @@ class ProjectionTest extends Projecting {
     save(5);
     var failure = new ArithmeticException("not 4");
     Projection<Counted, Connection> failing =
-        projection(
-            (db, batch) -> {
-              insert(db, batch);
-              if (batch.stream().anyMatch(event -> event.value().n() == 4)) {
-                throw failure;
-              }
-            });
+        projection((db, batch) -> {
+          insert(db, batch);
+          if (batch.stream().anyMatch(event -> event.value().n() == 4)) {
+            throw failure;
+          }
+        });
     assertSame(failure, assertThrows(ArithmeticException.class, failing::catchUp));
     assertEquals("", numbers());
     var first = new Position(last.commit(), last.prepare() - 1);
@@ -117,11 +115,10 @@ class ProjectionTest extends Projecting {
     var hangs = new CountDownLatch(1);
     Future<?> run =
         running(
-            projection(
-                (db, batch) -> {
-                  hangs.countDown();
-                  new CountDownLatch(1).await();
-                }));
+            projection((db, batch) -> {
+              hangs.countDown();
+              new CountDownLatch(1).await();
+            }));
     until(() -> hangs.getCount() == 0 && listed().getLagEvents() == 3);
     assertTrue(listed().hasCommittedPosition());
     assertFalse(run.isDone());
@@ -181,9 +178,8 @@ class ProjectionTest extends Projecting {
   void inTheBackgroundItCanBeStartedAgainAlsoAfterAFailure() throws SQLException {
     var fails = new AtomicBoolean(true);
     Projection<Counted, Connection> projection =
-        projection(
-            (db, batch) ->
-                execute(db, fails.get() ? "nonsense" : "INSERT INTO numbers VALUES (1)"));
+        projection((db, batch) ->
+            execute(db, fails.get() ? "nonsense" : "INSERT INTO numbers VALUES (1)"));
     Background background = closing(projection.inBackground());
     save(1);
     background.start();

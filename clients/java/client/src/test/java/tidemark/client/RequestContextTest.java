@@ -20,7 +20,6 @@ import java.util.concurrent.Future;
 import org.junit.jupiter.api.Test;
 import tidemark.v1.Reason;
 
-@SuppressWarnings("try")
 class RequestContextTest extends Support {
   record Counted(int n) {}
 
@@ -33,7 +32,7 @@ class RequestContextTest extends Support {
   void aNestedContextInheritsAndOnlyAWrappedTaskTakesItToAnotherThread() throws Exception {
     var pool = Executors.newSingleThreadExecutor();
     closing(pool::shutdown);
-    try (var outer = request("r").open()) {
+    try (var _ = request("r").open()) {
       try (var inner = EMPTY.withUser("bob").withMetadata("a", "1").open()) {
         assertEquals(
             new RequestContext("r", "", "bob", Map.of("of", "r", "a", "1")),
@@ -79,7 +78,7 @@ class RequestContextTest extends Support {
     var calls = new ArrayList<Future<?>>();
     for (int n = 0; n < 6; n++) {
       Command command = append(n, meet);
-      try (var scope = request("r" + n).open()) {
+      try (var _ = request("r" + n).open()) {
         calls.add(client.saveAsync(boundary, NewEvent.json("Other", new Counted(n))));
         calls.add(
             inBackground(RequestContext.current().wrap(() -> client.execute(boundary, command))));
@@ -99,7 +98,7 @@ class RequestContextTest extends Support {
   @Test
   void aKeyMayBeRepeatedWithAnotherCorrelationIdButNotWithOtherEvents() {
     for (String id : List.of("first", "again")) {
-      try (var scope = request(id).open()) {
+      try (var _ = request(id).open()) {
         assertEquals(
             id.equals("again"),
             client.save(boundary, List.of(PAID), save -> save.key("k")).alreadyApplied());
@@ -126,11 +125,10 @@ class RequestContextTest extends Support {
                   (name.equals("plain") ? options : options.passContext())
                       .create(group -> group.after(Position.START))
                       .threadFactory(task -> new Thread(request("start").wrap(task))));
-      worker.run(
-          work -> {
-            seen.add(RequestContext.current());
-            worker.stop();
-          });
+      worker.run(work -> {
+        seen.add(RequestContext.current());
+        worker.stop();
+      });
     }
     assertEquals(List.of(EMPTY, EMPTY.withCorrelationId(cause).withCausationId(cause)), seen);
   }
@@ -157,15 +155,14 @@ class RequestContextTest extends Support {
             options ->
                 options.create(
                     group -> group.after(Position.START).shortestBackoff(Duration.ofMillis(10))));
-    worker.run(
-        work -> {
-          if (work.attempt() == commands.size()) {
-            worker.stop();
-          }
-          client.reaction(target, event -> commands.get(work.attempt() - 1)).handle(work);
-          succeeded.add(work.attempt());
-          throw new RetryAfterException(Duration.ofMillis(1), "again");
-        });
+    worker.run(work -> {
+      if (work.attempt() == commands.size()) {
+        worker.stop();
+      }
+      client.reaction(target, event -> commands.get(work.attempt() - 1)).handle(work);
+      succeeded.add(work.attempt());
+      throw new RetryAfterException(Duration.ofMillis(1), "again");
+    });
     assertEquals(List.of(1, 3, 4), succeeded);
     assertEquals(List.of(request("r").withCausationId(boundary + ":" + cause)), contextsIn(target));
   }
@@ -199,10 +196,9 @@ class RequestContextTest extends Support {
     return TYPES
         .select(Counted.class)
         .latest()
-        .decide(
-            last -> {
-              meanwhile.run();
-              return List.of(TYPES.encode(new Counted(n)));
-            });
+        .decide(last -> {
+          meanwhile.run();
+          return List.of(TYPES.encode(new Counted(n)));
+        });
   }
 }

@@ -141,13 +141,12 @@ class SaveFailuresTest extends Support {
                 .attemptTimeout(Duration.ofHours(1))
                 .requestTimeout(Duration.ofHours(1)));
     Thread caller = Thread.currentThread();
-    var unused =
-        inBackground(
-            () -> {
-              until(() -> !node.received("CountEvents").isEmpty());
-              caller.interrupt();
-              return null;
-            });
+    var _ =
+        inBackground(() -> {
+          until(() -> !node.received("CountEvents").isEmpty());
+          caller.interrupt();
+          return null;
+        });
     assertThrows(CancellationException.class, () -> client.head("b"));
     assertThrows(CancellationException.class, () -> client.save("b", PAID));
     assertTrue(Thread.interrupted());
@@ -164,11 +163,10 @@ class SaveFailuresTest extends Support {
             new Options()
                 .addresses("127.0.0.1:" + deaf.getLocalPort())
                 .requestTimeout(Duration.ofMillis(300)));
-    until(
-        () ->
-            assertThrows(UnavailableException.class, () -> client.save("b", PAID))
-                .getMessage()
-                .contains("Connection refused"));
+    until(() ->
+        assertThrows(UnavailableException.class, () -> client.save("b", PAID))
+            .getMessage()
+            .contains("Connection refused"));
   }
 
   @Test
@@ -269,15 +267,12 @@ class SaveFailuresTest extends Support {
     client.save("b", PAID);
     // As an older node, it ignores the identity in the headers.
     brief.on("GetServerInfo", of.apply("b"));
-    until(
-        () ->
-            !client
-                .calls
-                .loop()
-                .await(
-                    () ->
-                        completedFuture(
-                            client.calls.cluster().topology.preferred().pool.isConnected())));
+    until(() ->
+        !client
+            .calls
+            .loop()
+            .await(() ->
+                completedFuture(client.calls.cluster().topology.preferred().pool.isConnected())));
     Future<Written> save = client.saveAsync("b", PAID);
     until(() -> warnings.toString().contains("belongs to the cluster bbbb"));
     client.close();

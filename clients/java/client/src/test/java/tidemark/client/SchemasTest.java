@@ -173,13 +173,12 @@ class SchemasTest extends Support {
 
   private static List<String> fitting(Fixture test, List<String> texts) {
     var request = ValidateEventsRequest.newBuilder().setBoundary(test.boundary());
-    texts.forEach(
-        text ->
-            request
-                .addEventsBuilder()
-                .setEventId("1")
-                .setEventType("Held")
-                .setData(ByteString.copyFromUtf8(text)));
+    texts.forEach(text ->
+        request
+            .addEventsBuilder()
+            .setEventId("1")
+            .setEventType("Held")
+            .setData(ByteString.copyFromUtf8(text)));
     var left = new ArrayList<>(texts);
     test.client()
         .call(EventTypesGrpc.getValidateEventsMethod(), request.build())
@@ -218,14 +217,13 @@ class SchemasTest extends Support {
       List<String> given =
           elements(vectors("typed.json").get("forms"))
               .map(JsonNode::asText)
-              .flatMap(
-                  form ->
-                      form.matches("-?\\d+")
-                          ? Stream.of(form, '"' + form + '"', "{\"" + form + "\":1}")
-                          : Stream.of(
-                              form,
-                              form.replace("ab", "😀"),
-                              form.matches("\\[.*|null") ? "{\"a\":" + form + "}" : form))
+              .flatMap(form ->
+                  form.matches("-?\\d+")
+                      ? Stream.of(form, '"' + form + '"', "{\"" + form + "\":1}")
+                      : Stream.of(
+                          form,
+                          form.replace("ab", "😀"),
+                          form.matches("\\[.*|null") ? "{\"a\":" + form + "}" : form))
               .distinct()
               .map(form -> "{\"" + name + "\":" + form + "}")
               .toList();

@@ -52,24 +52,22 @@ class SecurityTest extends Support {
                     .tls(TRUST.withIdentity(secret("client-anna.pem"), secret("client-anna.key"))))
         .entrySet()
         .stream()
-        .map(
-            way ->
-                dynamicTest(
-                    way.getKey(),
-                    () -> {
-                      Client client = client(way.getValue());
-                      Written written = client.save("shop", PAID);
-                      assertEquals(
-                          written.position(),
-                          client
-                              .read("shop", Query.writeId(written.writeId()))
-                              .toList()
-                              .get(0)
-                              .position());
-                      assertRefused(
-                          Reason.PERMISSION_DENIED,
-                          () -> client.worker("shop", "g").run(work -> {}));
-                    }));
+        .map(way ->
+            dynamicTest(
+                way.getKey(),
+                () -> {
+                  Client client = client(way.getValue());
+                  Written written = client.save("shop", PAID);
+                  assertEquals(
+                      written.position(),
+                      client
+                          .read("shop", Query.writeId(written.writeId()))
+                          .toList()
+                          .get(0)
+                          .position());
+                  assertRefused(
+                      Reason.PERMISSION_DENIED, () -> client.worker("shop", "g").run(work -> {}));
+                }));
   }
 
   @Test
@@ -150,11 +148,10 @@ class SecurityTest extends Support {
             .waitFor());
     MockNode other =
         closing(
-            new MockNode(
-                server ->
-                    server.useTransportSecurity(
-                        directory.resolve("other.invalid.pem").toFile(),
-                        directory.resolve("other.invalid.key").toFile())));
+            new MockNode(server ->
+                server.useTransportSecurity(
+                    directory.resolve("other.invalid.pem").toFile(),
+                    directory.resolve("other.invalid.key").toFile())));
     assertUntrusted(
         other.options().tls(Tls.trusting(directory.resolve("ca.pem"))), "subject alternative");
   }
@@ -185,11 +182,10 @@ class SecurityTest extends Support {
 
   private void assertUntrusted(Options options, String why) {
     Client client = client(options.requestTimeout(Duration.ofMillis(500)));
-    until(
-        () ->
-            assertThrows(UnavailableException.class, () -> client.head("shop"))
-                .getMessage()
-                .contains(why));
+    until(() ->
+        assertThrows(UnavailableException.class, () -> client.head("shop"))
+            .getMessage()
+            .contains(why));
   }
 
   private static Options secured() {

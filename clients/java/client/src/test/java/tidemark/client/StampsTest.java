@@ -30,9 +30,7 @@ class StampsTest extends Support {
     JsonNode vectors = vectors("context.json");
     for (JsonNode row : vectors.get("stamps")) {
       contextOf(row.get("context")).wrap(() -> client.save("b", newEvent(row.get("event")))).call();
-      assertEquals(
-          newEvent(row.get("stamped")).toMessage(),
-          node.saves().get(node.saves().size() - 1).getEvents(0));
+      assertEquals(newEvent(row.get("stamped")).toMessage(), node.saves().getLast().getEvents(0));
     }
     for (JsonNode row : vectors.get("causes")) {
       EventToSave sent = newEvent(row).toMessage();

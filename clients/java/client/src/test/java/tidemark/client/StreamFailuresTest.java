@@ -102,7 +102,7 @@ class StreamFailuresTest extends Support {
       subscription.receive();
       assertRefused(Reason.HISTORY_LOST, subscription::receive);
       var requests = restored.requests(SUBSCRIBE, CatchUpSubscribeToEventsRequest.class);
-      assertEquals(at(seen == 5 ? 5 : 9), requests.get(requests.size() - 1).getAfterPosition());
+      assertEquals(at(seen == 5 ? 5 : 9), requests.getLast().getAfterPosition());
     }
   }
 

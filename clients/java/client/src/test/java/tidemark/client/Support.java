@@ -146,11 +146,10 @@ abstract class Support {
     var task = new FutureTask<>(work);
     Thread thread = Loop.daemons("test").newThread(task);
     thread.start();
-    opened.push(
-        () -> {
-          thread.interrupt();
-          thread.join();
-        });
+    opened.push(() -> {
+      thread.interrupt();
+      thread.join();
+    });
     return task;
   }
 

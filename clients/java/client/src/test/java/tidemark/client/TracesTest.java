@@ -48,17 +48,16 @@ class TracesTest extends Support {
             options ->
                 options.create(
                     group -> group.query(Query.eventType("Paid")).after(Position.START)));
-    worker.run(
-        work -> {
-          client.save(boundary, NewEvent.json("Shipped", "{}"));
-          worker.stop();
-        });
+    worker.run(work -> {
+      client.save(boundary, NewEvent.json("Shipped", "{}"));
+      worker.stop();
+    });
     var path = new ArrayList<String>();
     Map<String, SpanData> byId =
         exporter.getFinishedSpanItems().stream()
             .collect(Collectors.toMap(SpanData::getSpanId, span -> span));
     List<SpanData> attempts = named("attempt");
-    for (SpanData span = attempts.get(attempts.size() - 1);
+    for (SpanData span = attempts.getLast();
         span != null;
         span = byId.get(span.getParentSpanId())) {
       path.add(0, span.getName());
@@ -82,14 +81,13 @@ class TracesTest extends Support {
                     .create(group -> group.after(Position.START))
                     .concurrency(1)
                     .threadFactory(task -> new Thread(outer.wrap(task))));
-    worker.run(
-        work -> {
-          if (named("process").size() < 2) {
-            client.save(boundary, due);
-          } else {
-            worker.stop();
-          }
-        });
+    worker.run(work -> {
+      if (named("process").size() < 2) {
+        client.save(boundary, due);
+      } else {
+        worker.stop();
+      }
+    });
     List<SpanData> runs = named("process");
     assertEquals(3, runs.stream().map(SpanData::getTraceId).distinct().count());
     assertEquals(

@@ -65,10 +65,9 @@ class TypedTest extends Support {
           forms.apply("stored").contains(saved.getData().toStringUtf8()),
           saved.getData().toStringUtf8());
       Stream.concat(forms.apply("stored").stream(), forms.apply("reads").stream())
-          .forEach(
-              form ->
-                  assertEquals(
-                      normal(value), normal(VALUES.decode(stored(saved.getEventType(), form)))));
+          .forEach(form ->
+              assertEquals(
+                  normal(value), normal(VALUES.decode(stored(saved.getEventType(), form)))));
     }
   }
 

@@ -50,8 +50,10 @@ class ValuesTest extends Support {
         .filter(Double::isFinite)
         .forEach(value -> assertEquals(value, Double.parseDouble(Values.decimal(value))));
     assertEquals(
-        List.of("0.0", "0.1", "1e+23"),
-        Stream.of(0.0, 0.1f, Double.valueOf("1e23")).map(value -> Values.text("", value)).toList());
+        List.of("0.0", "0.1", "1e+23", "5e-324", "1e-323"),
+        Stream.of(0.0, 0.1f, 1e23, Double.MIN_VALUE, 2 * Double.MIN_VALUE)
+            .map(value -> Values.text("", value))
+            .toList());
   }
 
   @Test

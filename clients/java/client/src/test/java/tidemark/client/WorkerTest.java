@@ -31,13 +31,11 @@ class WorkerTest extends Support {
     var release = new CountDownLatch(1);
     Worker worker = worker(options -> options.concurrency(3).grace(PATIENCE));
     Future<Worker.Summary> summary =
-        inBackground(
-            () ->
-                worker.run(
-                    work -> {
-                      running.countDown();
-                      release.await();
-                    }));
+        inBackground(() ->
+            worker.run(work -> {
+              running.countDown();
+              release.await();
+            }));
     running.await();
     assertThrows(IllegalStateException.class, () -> worker.run(work -> {}));
     worker.stop();
@@ -69,18 +67,16 @@ class WorkerTest extends Support {
     client.save(boundary, NewEvent.json("Park", "{}"), NewEvent.json("Error", "{}"));
     Worker worker = worker(options -> {});
     Future<Worker.Summary> summary =
-        inBackground(
-            () ->
-                worker.run(
-                    work -> {
-                      if (work.event().type().equals("Park")) {
-                        throw new ParkException("a" + "é".repeat(600));
-                      }
-                      if (work.attempt() == 1) {
-                        throw new RetryAfterException(Duration.ZERO, "busy");
-                      }
-                      throw new StackOverflowError();
-                    }));
+        inBackground(() ->
+            worker.run(work -> {
+              if (work.event().type().equals("Park")) {
+                throw new ParkException("a" + "é".repeat(600));
+              }
+              if (work.attempt() == 1) {
+                throw new RetryAfterException(Duration.ZERO, "busy");
+              }
+              throw new StackOverflowError();
+            }));
     ParkedEvents parked = client.parked(boundary, "g");
     until(() -> !warnings.isEmpty() && parked.list().count() == 2);
     worker.stop();
@@ -101,11 +97,10 @@ class WorkerTest extends Support {
     client.call(BoundariesGrpc.getChangeBoundaryMethod(), change.build());
     client.save(boundary, PAID);
     Worker worker = worker(options -> {});
-    worker.run(
-        work -> {
-          worker.stop();
-          throw new ParkException("no address");
-        });
+    worker.run(work -> {
+      worker.stop();
+      throw new ParkException("no address");
+    });
     ParkedEvents parked = client.parked(boundary, "g");
     ApiException refused = assertThrows(ApiException.class, parked::purge);
     assertTrue(refused.getMessage().contains("1 of them undelivered"));
@@ -156,13 +151,12 @@ class WorkerTest extends Support {
                     .create(group -> group.after(Position.START).orderedBy("n")));
     var hasEnded = new AtomicBoolean();
     Worker.Summary summary =
-        worker.run(
-            work -> {
-              worker.stop();
-              assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
-              Thread.sleep(300);
-              hasEnded.set(true);
-            });
+        worker.run(work -> {
+          worker.stop();
+          assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
+          Thread.sleep(300);
+          hasEnded.set(true);
+        });
     assertTrue(hasEnded.get());
     assertEquals(new Worker.Summary(0, 0, 0, 1, 0), summary);
   }

@@ -64,13 +64,12 @@ public final class Driver {
   private final Logger logger = Logger.getLogger("tidemark.client");
 
   private Driver() {
-    logger.setFilter(
-        line -> {
-          if (line.getLevel().equals(Level.WARNING)) {
-            warnings.add(new SimpleFormatter().formatMessage(line));
-          }
-          return true;
-        });
+    logger.setFilter(line -> {
+      if (line.getLevel().equals(Level.WARNING)) {
+        warnings.add(new SimpleFormatter().formatMessage(line));
+      }
+      return true;
+    });
   }
 
   /** Serves the protocol of {@code clients/conformance/README.md} until its input ends. */
@@ -96,20 +95,19 @@ public final class Driver {
   private void start(JsonNode command) {
     long id = command.get("id").asLong();
     var thread =
-        new Thread(
-            () -> {
-              ObjectNode answer = object().put("id", id);
-              try {
-                answer.set("ok", run(id, command));
-              } catch (Exception e) {
-                if (e instanceof OutcomeUnknownException outcome) {
-                  unknown.put(id, outcome);
-                }
-                answer.set("error", shown(e));
-              }
-              running.remove(id);
-              say(answer);
-            });
+        new Thread(() -> {
+          ObjectNode answer = object().put("id", id);
+          try {
+            answer.set("ok", run(id, command));
+          } catch (Exception e) {
+            if (e instanceof OutcomeUnknownException outcome) {
+              unknown.put(id, outcome);
+            }
+            answer.set("error", shown(e));
+          }
+          running.remove(id);
+          say(answer);
+        });
     running.put(id, thread);
     thread.setDaemon(true);
     thread.start();
@@ -288,17 +286,15 @@ public final class Driver {
   private static ObjectNode next(Subscription subscription, JsonNode command) {
     long deadline = System.nanoTime() + Translation.millis(command.get("timeout_ms")).toNanos();
     List<JsonNode> items =
-        Stream.generate(
-                () ->
-                    subscription.poll(Duration.ofNanos(Math.max(deadline - System.nanoTime(), 0))))
+        Stream.generate(() ->
+                subscription.poll(Duration.ofNanos(Math.max(deadline - System.nanoTime(), 0))))
             .limit(command.get("count").asLong())
             .takeWhile(Optional::isPresent)
             .map(Optional::get)
-            .<JsonNode>map(
-                item ->
-                    item instanceof Event event
-                        ? object().set("event", shown(event))
-                        : object().put("caught_up", item.position().toString()))
+            .<JsonNode>map(item ->
+                item instanceof Event event
+                    ? object().set("event", shown(event))
+                    : object().put("caught_up", item.position().toString()))
             .toList();
     return object().putPOJO("items", items);
   }
@@ -318,23 +314,20 @@ public final class Driver {
             });
     workers.put(id, worker);
     Worker.Summary summary =
-        worker.run(
-            work -> {
-              JsonNode reply =
-                  ask(
-                      id,
-                      object().put("attempt", work.attempt()).set("event", shown(work.event())));
-              if (reply.hasNonNull("park")) {
-                throw new ParkException(reply.get("park").asText());
-              }
-              if (reply.hasNonNull("retry_after_ms")) {
-                throw new RetryAfterException(
-                    Translation.millis(reply.get("retry_after_ms")), reply.path("fail").asText());
-              }
-              if (reply.hasNonNull("fail")) {
-                throw new Translation.Refusal(reply.get("fail").asText());
-              }
-            });
+        worker.run(work -> {
+          JsonNode reply =
+              ask(id, object().put("attempt", work.attempt()).set("event", shown(work.event())));
+          if (reply.hasNonNull("park")) {
+            throw new ParkException(reply.get("park").asText());
+          }
+          if (reply.hasNonNull("retry_after_ms")) {
+            throw new RetryAfterException(
+                Translation.millis(reply.get("retry_after_ms")), reply.path("fail").asText());
+          }
+          if (reply.hasNonNull("fail")) {
+            throw new Translation.Refusal(reply.get("fail").asText());
+          }
+        });
     return object()
         .put("acked", summary.acked())
         .put("failed", summary.failed())

@@ -101,11 +101,10 @@ public final class Projector {
         digest
             .and(other.latest(), (state, latest) -> state)
             .and(other.fold(() -> 0, (count, paid) -> count + 1), (state, count) -> state)
-            .decide(
-                state -> {
-                  System.out.println(state.events + " " + state.digest + " " + folded);
-                  return List.of(TYPES.encode(new Paid(account, input.nextLong())));
-                });
+            .decide(state -> {
+              System.out.println(state.events + " " + state.digest + " " + folded);
+              return List.of(TYPES.encode(new Paid(account, input.nextLong())));
+            });
     client.execute("payments", pay, options -> options.key(key));
     System.out.println("done");
   }

@@ -12,7 +12,6 @@ import java.time.Instant;
 import java.util.Base64;
 import java.util.HashMap;
 import java.util.List;
-import java.util.Map;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
@@ -117,15 +116,13 @@ final class Translation {
     with(written, "ttl_ms", ttl -> event.get().withTtl(millis(ttl)), event::set);
     written
         .path("attributes")
-        .forEachEntry(
-            (key, values) ->
-                (values.isArray() ? values.valueStream() : Stream.of(values))
-                    .forEach(
-                        value ->
-                            event.set(
-                                value.isNumber()
-                                    ? event.get().withAttribute(key, value.asLong())
-                                    : event.get().withAttribute(key, value.asText()))));
+        .forEachEntry((key, values) ->
+            (values.isArray() ? values.valueStream() : Stream.of(values))
+                .forEach(value ->
+                    event.set(
+                        value.isNumber()
+                            ? event.get().withAttribute(key, value.asLong())
+                            : event.get().withAttribute(key, value.asText()))));
     return event.get();
   }
 
@@ -162,35 +159,28 @@ final class Translation {
 
   static ObjectNode shown(Throwable thrown) {
     ObjectNode shown = object().put("message", thrown.getMessage());
-    if (thrown instanceof ApiException api) {
-      shown.put("kind", "api").put("reason", api.reason().name()).put("code", api.code().value());
-      api.detail().getAllFields().values().stream()
-          .filter(Message.class::isInstance)
-          .forEach(detail -> shown.putPOJO("detail", shownValue(detail)));
-    } else if (thrown instanceof OutcomeUnknownException unknown) {
-      shown.put("kind", "outcome_unknown").put("key", unknown.key());
-    } else if (thrown instanceof UnavailableException unavailable) {
-      shown
-          .put("kind", "unavailable")
-          .set("last", unavailable.last().map(Translation::shown).orElse(null));
-    } else if (thrown instanceof ContendedException contended) {
-      shown.put("kind", "contended").put("attempts", contended.attempts());
-    } else if (thrown instanceof IllegalArgumentException) {
-      shown.put("kind", "api").put("reason", "INVALID_REQUEST").put("code", 3);
-    } else {
-      Map<Class<?>, String> kinds =
-          Map.of(
-              TooManyEventsException.class,
-              "too_many_events",
-              ClosedException.class,
-              "closed",
-              Refusal.class,
-              "refused",
-              CancellationException.class,
-              "cancelled",
-              InterruptedException.class,
-              "cancelled");
-      shown.put("kind", kinds.getOrDefault(thrown.getClass(), "unsupported"));
+    switch (thrown) {
+      case ApiException api -> {
+        shown.put("kind", "api").put("reason", api.reason().name()).put("code", api.code().value());
+        api.detail().getAllFields().values().stream()
+            .filter(Message.class::isInstance)
+            .forEach(detail -> shown.putPOJO("detail", shownValue(detail)));
+      }
+      case OutcomeUnknownException unknown ->
+          shown.put("kind", "outcome_unknown").put("key", unknown.key());
+      case UnavailableException unavailable ->
+          shown
+              .put("kind", "unavailable")
+              .set("last", unavailable.last().map(Translation::shown).orElse(null));
+      case ContendedException contended ->
+          shown.put("kind", "contended").put("attempts", contended.attempts());
+      case IllegalArgumentException _ ->
+          shown.put("kind", "api").put("reason", "INVALID_REQUEST").put("code", 3);
+      case TooManyEventsException _ -> shown.put("kind", "too_many_events");
+      case ClosedException _ -> shown.put("kind", "closed");
+      case Refusal _ -> shown.put("kind", "refused");
+      case CancellationException _, InterruptedException _ -> shown.put("kind", "cancelled");
+      default -> shown.put("kind", "unsupported");
     }
     return shown;
   }

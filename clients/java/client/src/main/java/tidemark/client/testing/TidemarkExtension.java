@@ -25,9 +25,12 @@ public final class TidemarkExtension implements ParameterResolver, AfterEachCall
 
   @Override
   public Fixture resolveParameter(ParameterContext parameter, ExtensionContext context) {
-    return context
-        .getStore(NAMESPACE)
-        .getOrComputeIfAbsent(Fixture.class, key -> Fixture.create(), Fixture.class);
+    // JUnit 5 has no computeIfAbsent, and JUnit 6 deprecates getOrComputeIfAbsent.
+    ExtensionContext.Store store = context.getStore(NAMESPACE);
+    if (store.get(Fixture.class) == null) {
+      store.put(Fixture.class, Fixture.create());
+    }
+    return store.get(Fixture.class, Fixture.class);
   }
 
   @Override
