@@ -10,7 +10,7 @@
 
 ARG RUNTIME=debian:bookworm-slim
 
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-bookworm AS build
 WORKDIR /src
 COPY rust-toolchain.toml ./
 # Installs the components that the tool chain file names.

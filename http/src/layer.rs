@@ -38,7 +38,7 @@ use crate::{
 };
 
 /// Smaller answers fit into one packet anyway.
-const COMPRESS_ABOVE_BYTES: u16 = 1024;
+const COMPRESS_ABOVE_BYTES: u64 = 1024;
 
 /// How long a browser may remember that a site is allowed. Chromium keeps it no longer.
 const PREFLIGHT_AGE_MAX: Duration = Duration::from_secs(2 * 60 * 60);

@@ -3,6 +3,7 @@
 # earlier releases, which was written on x86-64.
 #
 # It needs Debian 12, whose `rustc-web` has a library for that target, and Linux 6.7, which lets a namespace have its own binfmt_misc.
+# That compiler is older than the one that the workspace asks for.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=aarch64-unknown-linux-gnu
@@ -25,7 +26,7 @@ unpack_library() {
 
 cargo_for_arm() { # subcommand arguments
     RUSTC=/usr/bin/rustc CARGO_TARGET_DIR=$work CARGO_INCREMENTAL=0 CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
-        cargo "$1" --locked --target "$target" --config "build.rustflags = ['--sysroot', '$work/sysroot/usr']" "${@:2}"
+        cargo "$1" --locked --ignore-rust-version --target "$target" --config "build.rustflags = ['--sysroot', '$work/sysroot/usr']" "${@:2}"
 }
 
 # The demo and the tests start further programs for arm64, so the kernel has to know how to run those. This affects only the namespace.

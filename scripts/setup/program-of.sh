@@ -29,6 +29,8 @@ if [ ! -x "$program" ]; then
     mkdir -p "$source"
     # With the times of the commit, cargo would take the crates of the commit that was built before.
     git -C "$here" archive "$commit" | tar -x --touch -C "$source"
+    # Today's compiler builds it: the machine needs no second one, and a comparison of speed shows only what the code has changed.
+    cp "$here/rust-toolchain.toml" "$source"
     # The commit links only the compressors that it knows, so it needs its own library.
     library=$("$(find "$source/scripts" -name rocksdb-lib.sh -not -path '*/tests/*')")
     features=rocksdb

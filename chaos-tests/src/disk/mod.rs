@@ -104,7 +104,7 @@ impl MountedDisk {
             disk: Arc::clone(&self.disk),
             sync_takes: Arc::clone(&self.sync_takes),
             listings: Mutex::default(),
-            owner: Owner { uid: below.uid(), gid: below.gid() },
+            owner: Owner { uid: below.uid(), gid: below.gid(), supplementary_gid: None },
         };
         let mut config = fuser::Config::default();
         config.mount_options =

@@ -8,9 +8,10 @@ use std::{
 };
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
-    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
-    ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
+    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, SecurityContext, SetAttr,
+    WriteFlags,
 };
 use parking_lot::Mutex;
 
@@ -25,10 +26,10 @@ const REMEMBERED: Duration = Duration::from_secs(3_600);
 const BLOCK_BYTES: u32 = 4_096;
 
 /// `fallocate` with this flag reserves space and leaves the length.
-const KEEP_SIZE: i32 = 1;
+const KEEP_SIZE: FallocateFlags = FallocateFlags::FALLOC_FL_KEEP_SIZE;
 
 /// With these it makes a hole. Here a hole is zeros, and frees no space.
-const PUNCH_HOLE: i32 = 2 | KEEP_SIZE;
+const PUNCH_HOLE: FallocateFlags = FallocateFlags::FALLOC_FL_PUNCH_HOLE.union(KEEP_SIZE);
 
 /// What a directory had when it was opened: names that are removed meanwhile must not hide others.
 type Listing = Vec<(u64, Kind, OsString)>;
@@ -80,8 +81,8 @@ fn file_type(kind: Kind) -> FileType {
     }
 }
 
-fn permissions(mode: u32, umask: u32) -> u16 {
-    u16::try_from(mode & !umask & 0o7777).expect("twelve bits are left")
+fn permissions(mode: Mode, umask: Mode) -> u16 {
+    mode.difference(umask).bits()
 }
 
 /// Without `FOPEN_KEEP_CACHE` an open drops the file's cached pages. A read can then overtake a write that is still on its way
@@ -113,25 +114,15 @@ impl Filesystem for Server {
         &self,
         _: &Request,
         inode: INodeNo,
-        mode: Option<u32>,
-        _uid: Option<u32>,
-        _gid: Option<u32>,
-        size: Option<u64>,
-        _atime: Option<TimeOrNow>,
-        _mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         _kill_suid_gid: bool,
         reply: ReplyAttr,
     ) {
+        let SetAttr { size, mode, .. } = changes;
         let mut disk = self.disk.lock();
         let set = size.map_or(Ok(()), |size| disk.set_length(inode.0, size));
-        let set = set
-            .and_then(|()| mode.map_or(Ok(()), |mode| disk.set_permissions(inode.0, permissions(mode, 0))));
+        let set = set.and_then(|()| mode.map_or(Ok(()), |mode| disk.set_permissions(inode.0, mode.bits())));
         match set.and_then(|()| disk.attributes(inode.0)) {
             Ok(attributes) => reply.attr(&REMEMBERED, &self.shown(&attributes)),
             Err(error) => reply.error(error),
@@ -143,9 +134,10 @@ impl Filesystem for Server {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
         _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let permissions = permissions(mode, umask);
@@ -157,11 +149,12 @@ impl Filesystem for Server {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        _flags: i32,
+        mode: Mode,
+        umask: Mode,
+        _: OpenFlags,
         _kill_suid_gid: bool,
         _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let mut disk = self.disk.lock();
@@ -274,12 +267,12 @@ impl Filesystem for Server {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         let (mut disk, end) = (self.disk.lock(), offset + length);
         let result = match mode {
-            0 => disk.attributes(inode.0).and_then(|attributes| {
+            _ if mode.is_empty() => disk.attributes(inode.0).and_then(|attributes| {
                 if attributes.length < end { disk.set_length(inode.0, end) } else { Ok(()) }
             }),
             KEEP_SIZE => disk.reserve(inode.0, end),

@@ -113,7 +113,8 @@ fn names(text: &[u8], input: &Input, options: &ImportOptions, types: Option<u64>
             ends.filter_map(|end| without_closing(&first[..end])).filter(|line| line.len() < BLOCK_BYTES);
         names.extend(shorter.dedup().map(blake3::hash).map(|line| chain.after([line]).mark_name(line, 0)));
         // Also if other lines follow, because the list may once have had only this one.
-        names.extend(chained(chain, first.chunks_exact(BLOCK_BYTES).take(LINES_MAX)));
+        let (blocks, _) = first.as_chunks::<BLOCK_BYTES>();
+        names.extend(chained(chain, blocks.iter().map(|block| block.as_slice()).take(LINES_MAX)));
         if lines.len() == 1 && first.len() >= BLOCK_BYTES {
             return names;
         }

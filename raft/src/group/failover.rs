@@ -110,7 +110,7 @@ impl<RT: AsyncRuntime> Failover<RT> {
     async fn examine_leader(&self, cancelled: &mut Option<Vote>) -> Option<()> {
         let metrics = self.raft.server_metrics().borrow_watched().clone();
         let (vote, membership) = (metrics.vote, metrics.membership_config.membership());
-        let node_id = Some(vote.leader_id().voted_for).filter(|_| vote.is_committed())?;
+        let node_id = vote.is_committed().then(|| vote.leader_id().voted_for)?;
         let leader = PeerAddress { node_id, address: membership.get_node(&node_id)?.address.clone() };
         let rank = membership.voter_ids().filter(|id| *id != node_id).position(|id| id == self.own_id)?;
         let (mut turn, mut pause) = (None, PAUSE_MIN);

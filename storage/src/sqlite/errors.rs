@@ -15,7 +15,7 @@ const REPEATS_MAX: usize = 16;
 
 pub(super) fn fault(action: &'static str, path: &Path, error: rusqlite::Error) -> Error {
     let system = io::Error::last_os_error();
-    let is_short_read = extended_code(&error) == Some(ffi::SQLITE_IOERR_SHORT_READ);
+    let is_short_read = error.sqlite_extended_error_code() == Some(ffi::SQLITE_IOERR_SHORT_READ);
     match error.sqlite_error_code() {
         Some(ErrorCode::DiskFull) => Error::no_space(action, path, error),
         Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => damage(path, error.into()),
@@ -57,10 +57,6 @@ pub(super) fn uninterrupted<T>(mut operation: impl FnMut() -> rusqlite::Result<T
 }
 
 pub(super) fn is_interrupted(error: &rusqlite::Error) -> bool {
-    extended_code(error) == Some(ffi::SQLITE_IOERR_FSYNC)
+    error.sqlite_extended_error_code() == Some(ffi::SQLITE_IOERR_FSYNC)
         && io::Error::last_os_error().kind() == io::ErrorKind::Interrupted
-}
-
-fn extended_code(error: &rusqlite::Error) -> Option<i32> {
-    error.sqlite_error().map(|error| error.extended_code)
 }

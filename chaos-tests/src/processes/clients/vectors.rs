@@ -88,7 +88,7 @@ fn consistency(index: usize, vector: &Value) -> Vec<Value> {
             }
             steps.extend([save, json!({"do": "read", "as": "all"})]);
         } else if read.is_object() {
-            let from = Some(position(&read["from"])).filter(|_| !read["from"].is_null());
+            let from = (!read["from"].is_null()).then(|| position(&read["from"]));
             steps.push(json!({
                 "do": "read", "query": query(&read["query"]), "from": from, "count": read["count"],
                 "descending": read["direction"] == "DESC", "expect": {"events": with_ids(expect)},

@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, copy, simplex},
+    io::{AsyncReadExt, AsyncWriteExt, copy},
     net::{
         TcpListener, TcpStream,
         tcp::{OwnedReadHalf, OwnedWriteHalf},
@@ -20,6 +20,7 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep_until},
 };
+use tokio_util::io::simplex;
 
 /// For each direction of each connection.
 const BUFFER_BYTES: usize = 16 << 20;
@@ -94,7 +95,7 @@ async fn connect(caller: TcpStream, target: String, [there, back]: [Arc<Pace>; 2
 }
 
 async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, pace: &Pace) -> io::Result<()> {
-    let (mut buffered, mut buffer) = simplex(BUFFER_BYTES);
+    let (mut buffer, mut buffered) = simplex::new(BUFFER_BYTES);
     let filling = async {
         copy(&mut from, &mut buffer).await?;
         buffer.shutdown().await

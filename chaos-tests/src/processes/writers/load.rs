@@ -114,7 +114,7 @@ struct Writer {
 
 impl Writer {
     async fn run(self) {
-        for count in 1_u64.. {
+        for count in 1..=u64::MAX {
             {
                 let _open = self.gate.read().await;
                 self.save(format!("writer-{}-{count}", self.number)).await;

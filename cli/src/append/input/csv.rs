@@ -21,7 +21,7 @@ use super::{
 };
 
 /// The last one wins a tie.
-const SEPARATORS: [u8; 4] = [b'|', b'\t', b';', b','];
+const SEPARATORS: [u8; 4] = *b"|\t;,";
 
 /// The separator must show within this many bytes of the header.
 const SAMPLE_BYTES: usize = 1 << 20;

@@ -63,7 +63,7 @@ impl Served {
         let definition =
             GroupDefinition { name: self.open.group.clone(), ack_timeout_ms, ..Default::default() };
         let group = Group { definition: Some(definition), epoch: 7, ..Default::default() };
-        let group = Some(group).filter(|_| !self.open.group.is_empty());
+        let group = (!self.open.group.is_empty()).then_some(group);
         self.send(Answer::Started(ConsumeStarted { node_id: 1, group, ..Default::default() }));
     }
 

@@ -95,3 +95,29 @@ async fn a_new_message_that_is_deleted_in_a_cluster_after_a_clean_stop_stops_no_
     })
     .await;
 }
+
+/// Every node listens for hints, and anybody who may publish can send one. Version 0.51 of the client ends its connection for good at this one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hint_with_a_carriage_return_in_a_header_stops_no_relay() {
+    each_server(async |program| {
+        let server = NatsServer::start(program).await;
+        let (_cluster, client, _) = relaying(&server).await;
+
+        let headers = "NATS/1.0\r\nNote: one\rtwo\r\n\r\n";
+        let length = headers.len();
+        let connect = r#"CONNECT {"headers":true,"verbose":false}"#;
+        let publish = format!("HPUB tidemark.orders.changed.v1 {length} {length}\r\n{headers}");
+        let address = server.url().replace("nats://", "");
+        let mut publisher = TcpStream::connect(address).await.expect("connected");
+        let commands = format!("{connect}\r\n{publish}\r\nPING\r\n");
+        publisher.write_all(commands.as_bytes()).await.expect("sent");
+        let mut answers = Vec::new();
+        while !answers.ends_with(b"PONG\r\n") {
+            answers.push(publisher.read_u8().await.expect("the server accepts the hint"));
+        }
+
+        save(&client, 2..4).await;
+        wait_for_events(&server, 4).await;
+    })
+    .await;
+}

@@ -181,7 +181,7 @@ async fn slow_connections_and_wrong_logins_leave_the_others_their_speed() {
         let service = AccessClient::new(channel(&address));
         disturbers.spawn(async move {
             let (mut ticks, mut logins) = (interval(Duration::from_millis(5)), tokio::task::JoinSet::new());
-            for guess in 0.. {
+            for guess in 0..=u64::MAX {
                 ticks.tick().await;
                 // Each name is new, so that no throttle spares the node a hash.
                 let (mut service, request) = (

@@ -238,8 +238,12 @@ async fn a_node_that_can_be_reached_from_outside_enforces_by_itself_and_guards_i
     let mut roots = tokio_rustls::rustls::RootCertStore::empty();
     let ca = tokio_rustls::rustls::pki_types::pem::PemObject::from_pem_file(files.path("ca.pem").unwrap());
     roots.add(ca.unwrap()).unwrap();
-    let tls =
-        tokio_rustls::rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    let provider = tokio_rustls::rustls::crypto::ring::default_provider();
+    let tls = tokio_rustls::rustls::ClientConfig::builder_with_provider(provider.into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
     let http = reqwest::Client::builder().no_proxy().tls_backend_preconfigured(tls).build().unwrap();
     let get = |scheme: &str| http.get(format!("{scheme}://{metrics}/metrics"));
     assert!(get("http").send().await.is_err());

@@ -32,7 +32,7 @@ fn event(number: u32) -> Vec<u8> {
 
 /// As the last key of a file, it gets into the manifest.
 fn entry(number: u32) -> Vec<u8> {
-    [&[b'z'][..], &secret(number)[100..140]].concat()
+    [&b"z"[..], &secret(number)[100..140]].concat()
 }
 
 fn commit(db: &dyn Db, write: impl FnOnce(&mut Batch)) {
