@@ -81,9 +81,6 @@ tiers: ## Prints the tiers that cover your changes since a branch or commit (BAS
 ci: ## Runs tiers as CI does, where a skipped test is a failure; needs root (TIERS="lint test-rust", or else all)
 	@.ci/run $(TIERS)
 
-ci-packages: ## Installs the system packages that a Debian container lacks for the jobs of CI
-	@scripts/system-packages.sh java
-
 lint-workflows: ## Checks the GitHub workflows with actionlint; needs it or micromamba
 	@scripts/ci/lint-workflows.sh
 

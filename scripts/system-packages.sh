@@ -10,7 +10,6 @@
 #   disks     tools that give each node its own disk without root
 #   http      curl, jq, OpenSSL and Python, which the examples for HTTP and the tests of TLS use
 #   clients   Python with venv, and git, for the clients in other languages
-#   java      a JDK and Maven, for the Java client; only `make ci-packages` installs them
 #   postgres  PostgreSQL and pgbouncer, for the tests of the clients' projections
 #   lint      Python with venv, and ShellCheck, for the checks of scripts
 #   browser   Chromium, its driver and nginx, for the tests of the console
@@ -93,10 +92,6 @@ fi
 if [ "${1:-base}" = clients ]; then
     python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
     command -v git >/dev/null || missing+=(git)
-fi
-if [ "${1:-base}" = java ]; then
-    command -v javac >/dev/null || missing+=(default-jdk-headless)
-    command -v mvn >/dev/null || missing+=(maven)
 fi
 if [ "${1:-base}" = postgres ]; then
     command -v pg_ctl >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/pg_ctl' >/dev/null || missing+=(postgresql)

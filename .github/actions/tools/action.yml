@@ -7,15 +7,27 @@ runs:
     - name: Trust the checkout, which another user owns
       shell: bash
       run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v6
       with:
-        node-version: 22
-    - uses: actions/setup-go@v5
+        node-version: 26
+    - uses: actions/setup-go@v6
       with:
         go-version-file: clients/go/go.mod
         cache: false
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: actions/setup-java@v5
+      with:
+        distribution: temurin
+        java-version: 25
+    - uses: stCarolas/setup-maven@v5
+      with:
+        maven-version: 3.10.3
+    # The builds of actions/setup-python need a newer glibc than the container has.
+    - id: conda
+      uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
-    - shell: bash
-      run: make ci-packages
+        environment-name: python
+        create-args: python=3.15
+    - name: Put that Python first
+      shell: bash
+      run: echo "${{ steps.conda.outputs.environment-path }}/bin" >>"$GITHUB_PATH"
