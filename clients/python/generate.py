@@ -45,7 +45,7 @@ def typed_calls(api: FileDescriptorSet) -> str:
         for method in service.method
         if not (method.client_streaming or method.server_streaming or method.name == "SaveEvents")
     ]
-    text = "from __future__ import annotations\n\nfrom typing import Literal, overload\n\n"
+    text = "from typing import Literal, overload\n\n"
     text += "from google.protobuf.message import Message\n\nfrom tidemark_client import v1\n"
     for prefix, a, wait in [("Async", "async ", "await "), ("Blocking", "", "")]:
         overloads = "".join(OVERLOAD.format(a=a, **method) for method in methods)

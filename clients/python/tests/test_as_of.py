@@ -71,7 +71,7 @@ def test_a_fold_sees_the_stored_events(client, boundary, events, cached):
         return f"{n} {stored.position} {stored.created_at} {stored.metadata}\n"
 
     model = PAID.fold_stored("", lambda text, paid, stored: text + line(paid.n, stored), cached)
-    assert client.state(boundary, model) == "".join(map(line, (1, 2, 4), events))
+    assert client.state(boundary, model) == "".join(map(line, (1, 2, 4), events, strict=True))
 
 
 @pytest.mark.parametrize("delays", [(0, 0), (0, 3600), (3600, 0, 3600), (3600,)])

@@ -28,7 +28,7 @@ def connect(request, tmp_path):
         if request.param == "postgres":
             target = request.getfixturevalue("postgres")
             return opened.enter_context(closing(psycopg.connect(target)))
-        return opened.enter_context(closing(sqlite3.connect(tmp_path / "db", 60, check_same_thread=False)))
+        return opened.enter_context(closing(sqlite3.connect(tmp_path / "db", timeout=60, check_same_thread=False)))
 
     with ExitStack() as opened:
         db = connect()

@@ -19,7 +19,7 @@ from tidemark_client._stored_forms import unpinned
 @dataclass
 class Line:
     sku: str
-    parts: list["Line"] = field(default_factory=list)
+    parts: list[Line] = field(default_factory=list)
 
 
 @stored_as(formerly="Credited")
@@ -105,7 +105,7 @@ class Closed(pydantic.BaseModel, extra="forbid"):
 
 class Keyed(TypedDict):
     n: int
-    other: "NotRequired[datetime]"
+    other: "NotRequired[datetime]"  # noqa: UP037 - In a string, the class itself does not see the marker.
 
 
 class Pair(NamedTuple):

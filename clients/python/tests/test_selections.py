@@ -198,7 +198,7 @@ def test_a_selection_is_refused_or_exact(client, boundary, tidemark, cls):
         condition, holds = condition_of(values, draw)
         try:
             selection = select(cls).where(condition)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             continue
         accepted += 1
         expected = [int(id) for id, (_, decoded) in events.items() if holds(decoded)]

@@ -169,7 +169,7 @@ def test_a_dead_holder_of_the_checkpoint_is_ended_but_no_reset(client, boundary,
 
 
 def test_a_locked_file_is_waited_for_as_long_as_the_call_may_take(address, boundary, tmp_path, opened, caplog):
-    other, own = (opened(sqlite3.connect(tmp_path / "db", 0, check_same_thread=False)) for _ in range(2))
+    other, own = (opened(sqlite3.connect(tmp_path / "db", timeout=0, check_same_thread=False)) for _ in range(2))
     with Client(Options(address, request_timeout=1)) as client:
         client.save(boundary, Counted(1))
         projection = Projection(client, boundary, "seen", select(Counted), SqliteStore(own), lambda *_: None)
@@ -185,10 +185,9 @@ def test_a_locked_file_is_waited_for_as_long_as_the_call_may_take(address, bound
             projection.wait()
 
 
-@pytest.mark.skipif(not hasattr(sqlite3.Connection, "autocommit"), reason="needs Python 3.12")
 @pytest.mark.parametrize("autocommit", [False, True])
 def test_sqlite_with_autocommit(client, boundary, tmp_path, project, opened, autocommit):
-    own, other = (opened(sqlite3.connect(tmp_path / "db", 0, autocommit=mode)) for mode in [autocommit, True])
+    own, other = (opened(sqlite3.connect(tmp_path / "db", timeout=0, autocommit=mode)) for mode in [autocommit, True])
     own.execute("CREATE TABLE seen (n INTEGER CHECK (n < 3))")
     projection = project(
         SqliteStore(own), lambda db, batch: db.executemany("INSERT INTO seen VALUES (?)", [[e.n] for e, _ in batch])

@@ -1,7 +1,6 @@
 """The point in the log at which an earlier state is read."""
 
 from datetime import datetime
-from typing import TypeAlias
 
 from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster
@@ -9,7 +8,7 @@ from tidemark_client._events import Written, clock_ms_of, event_of, time_at
 from tidemark_client._position import START, Position, position_message, position_of
 from tidemark_client._query import query_message, tag
 
-AsOf: TypeAlias = Position | datetime | Written
+type AsOf = Position | datetime | Written
 
 
 async def position_at(cluster: Cluster, boundary: str, as_of: AsOf) -> Position:

@@ -19,7 +19,7 @@ from tidemark_client._events import Duration, Event, Observation, Tracking, Writ
 from tidemark_client._facts import FactReader, Facts, Found, read_latest
 from tidemark_client._feed import Consistency, consistency_message
 from tidemark_client._index_advice import ScanWarnings, create_index, ensure_indexes
-from tidemark_client._model import Command, ExecuteOptions, Model, S, state_of
+from tidemark_client._model import Command, ExecuteOptions, Model, state_of
 from tidemark_client._options import DEFAULT_ADDRESS, Options, Target
 from tidemark_client._pending import (
     Parked,
@@ -224,7 +224,7 @@ class AsyncClient(AsyncCalls):
         await self._scans.warn(self, boundary, command._model.query)
         return await self.decide(boundary, command._model._facts, command._decide, **options)
 
-    async def state(
+    async def state[S](
         self, boundary: str, model: Model[S], *, as_of: AsOf | None = None, events_max: int = EVENTS_MAX
     ) -> S:
         """Reads the state of a model, now or `as_of` a position, a time or the result of a save, all inclusive.

@@ -3,7 +3,6 @@
 import threading
 from collections.abc import Callable
 from time import monotonic
-from typing import TypeAlias
 
 import grpc
 
@@ -15,7 +14,7 @@ from tidemark_client._link import HANDSHAKE_TIMEOUT, PING, PING_TIMEOUT, SILENCE
 from tidemark_client._save import SAVE
 from tidemark_client._tasks import logger
 
-_Method: TypeAlias = "grpc.UnaryUnaryMultiCallable[bytes, bytes]"
+type _Method = grpc.UnaryUnaryMultiCallable[bytes, bytes]
 
 # A connection that stays idle may be cut by a firewall, and nobody would notice before the next save.
 IDLE_MAX = 5.0

@@ -4,12 +4,14 @@ To hand a save to the event loop and back would double its processor time. So wh
 wrong, the caller's thread makes the first attempt. `Saver` makes all others.
 """
 
+from __future__ import annotations
+
 import math
 import threading
 from concurrent.futures import CancelledError
 from functools import partial
 from time import monotonic
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from tidemark_client import v1
 from tidemark_client._blocking_link import IDLE_MAX, BlockingLink
@@ -27,7 +29,7 @@ from tidemark_client._spans import attempt_span, save_span
 if TYPE_CHECKING:
     from opentelemetry.trace import Span
 
-_LinkKey: TypeAlias = tuple[Node, bool]
+type _LinkKey = tuple[Node, bool]
 """The main thread shares its link with no other: signals interrupt it, and gRPC's locks do not survive that."""
 
 
@@ -49,7 +51,7 @@ class BlockingSaver:
         with save_span(save.boundary) as span:
             return self._send(save, span, deadline)
 
-    def _send(self, save: v1.SaveEventsRequest, span: "Span | None", deadline: float) -> Written:
+    def _send(self, save: v1.SaveEventsRequest, span: Span | None, deadline: float) -> Written:
         self._room.enter(deadline)
         try:
             node = self._cluster.topology.preferred
@@ -73,7 +75,7 @@ class BlockingSaver:
         for link, _ in self._links.values():
             link.close()
 
-    def _attempt(self, node: Node, encoded: bytes, span: "Span | None", deadline: float) -> bytes | None:
+    def _attempt(self, node: Node, encoded: bytes, span: Span | None, deadline: float) -> bytes | None:
         """`None` if it is left to the event loop: to connect, to log in, or to ask for the limits."""
         authorizer = self._cluster.connector.authorizer
         metadata = () if authorizer is None else authorizer.fresh()
@@ -95,7 +97,7 @@ class BlockingSaver:
             return link.save(encoded + context, metadata, timeout)
 
     def _go_on(
-        self, save: v1.SaveEventsRequest, span: "Span | None", deadline: float, node: Node, failure: Failure
+        self, save: v1.SaveEventsRequest, span: Span | None, deadline: float, node: Node, failure: Failure
     ) -> Written:
         try:
             return self._loop.run(self._saver.send(save, span, deadline, (node, failure)))
@@ -108,7 +110,7 @@ class BlockingSaver:
     def _is_replaced(self, node: Node) -> bool:
         try:
             return self._loop.run(self._cluster.topology.is_replaced(node.address))
-        except (ClosedError, CancelledError):
+        except ClosedError, CancelledError:
             return False
 
     def _open_if_busy(self, key: _LinkKey, beside: Link) -> None:

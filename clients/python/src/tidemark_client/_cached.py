@@ -1,7 +1,5 @@
 """Models whose state outlasts a command: in the client's memory, and as a snapshot in a database (ADR 048)."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import AsyncIterator, Callable, Iterator

@@ -5,7 +5,7 @@ import contextlib
 import inspect
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from time import monotonic
-from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
+from typing import Any, Concatenate, Self, Unpack
 
 from google.protobuf.message import Message
 
@@ -20,7 +20,7 @@ from tidemark_client._events import Duration, Event, Observation, Tracking, Writ
 from tidemark_client._facts import FactReader, Facts, Found
 from tidemark_client._feed import Consistency, Feed
 from tidemark_client._loop import LoopThread
-from tidemark_client._model import Command, ExecuteOptions, Model, S, state_of
+from tidemark_client._model import Command, ExecuteOptions, Model, state_of
 from tidemark_client._options import DEFAULT_ADDRESS, Target
 from tidemark_client._position import Position
 from tidemark_client._query import QueryLike
@@ -33,14 +33,11 @@ from tidemark_client._work import CONCURRENCY, GRACE, Group, Summary, Work
 from tidemark_client._worker import AsyncWorker
 from tidemark_client.v1._calls import BlockingCalls
 
-F = TypeVar("F", bound=Feed[Any, Any])
-P = ParamSpec("P")
 
-
-def _blocking(
+def _blocking[**P, S](
     method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, S]],
-) -> Callable[Concatenate["Client", P], S]:
-    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> S:
+) -> Callable[Concatenate[Client, P], S]:
+    def call(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> S:
         return self._loop.run(method(self._client, *args, **kwargs))
 
     # With functools.wraps, the API reference would show a coroutine.
@@ -49,7 +46,7 @@ def _blocking(
     return call
 
 
-class _BlockingFeed(Generic[F]):
+class _BlockingFeed[F: Feed[Any, Any]]:
     """Only the waits run in the other thread, so an interrupted caller loses no event."""
 
     def __init__(self, loop: LoopThread, feed: F) -> None:
@@ -293,7 +290,7 @@ class Client(BlockingCalls):
             self._loop.run(self._client._scans.warn(self._client, boundary, command._model.query))
         return self.decide(boundary, command._model._facts, command._decide, **options)
 
-    def state(self, boundary: str, model: Model[S], *, as_of: AsOf | None = None, events_max: int = EVENTS_MAX) -> S:
+    def state[S](self, boundary: str, model: Model[S], *, as_of: AsOf | None = None, events_max: int = EVENTS_MAX) -> S:
         """Reads the state of a model, now or `as_of` a point. Unless it is cached, it is folded in this thread."""
         reader = FactReader(self._client._cluster, boundary, model._facts, events_max, as_of)
         with reader.snapshots:

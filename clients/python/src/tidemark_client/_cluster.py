@@ -17,7 +17,6 @@ from tidemark_client._link import SLOWEST_BYTES_PER_SECOND, UPLOAD_BYTES_MIN
 from tidemark_client._node import Node
 from tidemark_client._options import ATTEMPT_TIMEOUT, Options, check_timeout
 from tidemark_client._states import States
-from tidemark_client._stream import M
 from tidemark_client._tasks import Tasks
 from tidemark_client._topology import Topology
 from tidemark_client._turns import Turns
@@ -116,7 +115,7 @@ class Attempts:
         self._cluster = cluster
         self.deadline = cluster.deadline_after(None) if deadline is None else deadline
 
-    async def unary(self, path: str, response: type[M], request: Message, extra: Metadata = ()) -> M:
+    async def unary[M: Message](self, path: str, response: type[M], request: Message, extra: Metadata = ()) -> M:
         """Calls one node after the other."""
         encoded = request.SerializeToString()
         self.begin_upload(encoded)

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from time import monotonic
-from typing import Self, TypeAlias
+from typing import Self
 
 import grpc
 
@@ -16,8 +16,8 @@ from tidemark_client import v1
 from tidemark_client._errors import local_error
 from tidemark_client._failure import Failure, Outcome
 
-Metadata: TypeAlias = tuple[tuple[str, str], ...]
-LogIn: TypeAlias = Callable[[v1.LogInRequest], Awaitable[v1.LogInResponse]]
+type Metadata = tuple[tuple[str, str], ...]
+type LogIn = Callable[[v1.LogInRequest], Awaitable[v1.LogInResponse]]
 
 # Calls within this time share one read of a token file, and one login.
 _SHARED_FOR = 1.0

@@ -7,7 +7,6 @@ from collections.abc import Hashable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from time import monotonic
-from typing import TypeAlias
 
 from tidemark_client import v1
 from tidemark_client._cluster import Cluster
@@ -26,7 +25,7 @@ EVENTS_MAX = 100_000
 _PAUSE_DOUBLINGS_MAX = 5
 _PAUSE_MAX = 0.5
 
-Decision: TypeAlias = Events | None
+type Decision = Events | None
 
 
 @dataclass(slots=True)

@@ -1,5 +1,7 @@
 """The errors of the client. Each passes its arguments to `Exception`, so that it can be pickled."""
 
+from __future__ import annotations
+
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any, overload
 
@@ -76,12 +78,12 @@ class OutcomeUnknownError(TidemarkError):
         self.key, self.request, self._cluster_identity = key, request, cluster_identity
 
     @overload
-    def retry(self, client: "Client", *, timeout: float | None = None) -> "Written": ...
+    def retry(self, client: Client, *, timeout: float | None = None) -> Written: ...
     @overload
-    def retry(self, client: "AsyncClient", *, timeout: float | None = None) -> "Coroutine[Any, Any, Written]": ...
+    def retry(self, client: AsyncClient, *, timeout: float | None = None) -> Coroutine[Any, Any, Written]: ...
     @overload
     def retry(self, client: None = None, *, timeout: float | None = None) -> Any: ...
-    def retry(self, client: "Client | AsyncClient | None" = None, *, timeout: float | None = None) -> Any:
+    def retry(self, client: Client | AsyncClient | None = None, *, timeout: float | None = None) -> Any:
         """Sends the same save again: that returns the first result, or writes it now if its conditions still hold.
 
         With an `AsyncClient` it must be awaited. Give a `client` if that of the save is closed, or the error was

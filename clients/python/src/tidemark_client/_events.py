@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import KW_ONLY, dataclass, field, fields
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, ClassVar, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
@@ -13,7 +13,7 @@ from tidemark_client._json import is_record, to_json
 from tidemark_client._position import START, Position, position_message, position_of
 from tidemark_client._query import QueryLike, query_message
 
-Duration: TypeAlias = timedelta | float
+type Duration = timedelta | float
 """A number stands for seconds."""
 
 
@@ -25,13 +25,13 @@ class _Pydantic(Protocol):
     def model_dump(self) -> dict[str, Any]: ...
 
 
-Record: TypeAlias = _Dataclass | _Pydantic
+type Record = _Dataclass | _Pydantic
 """An instance of a dataclass or of a pydantic model."""
 
-Payload: TypeAlias = Mapping[str, Any] | str | bytes
+type Payload = Mapping[str, Any] | str | bytes
 """A mapping is written as JSON. A text or bytes are stored as they are."""
 
-Attributes: TypeAlias = Mapping[str, str | int | Sequence[str | int] | Set[str | int]]
+type Attributes = Mapping[str, str | int | Sequence[str | int] | Set[str | int]]
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
@@ -92,7 +92,7 @@ class NewEvent:
 class CheckedData(bytes):
     """Data that is checked again when it is saved, because only then the rest of its event is known."""
 
-    check: Callable[["Event"], None]
+    check: Callable[[Event], None]
 
 
 @dataclass(slots=True)

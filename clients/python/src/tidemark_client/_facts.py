@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 from time import monotonic
-from typing import Any, TypeAlias
+from typing import Any
 
 import grpc
 
@@ -41,7 +41,7 @@ def latest(query: QueryLike) -> Latest:
     return Latest(query)
 
 
-Facts: TypeAlias = QueryLike | Latest
+type Facts = QueryLike | Latest
 
 
 @dataclass(slots=True)

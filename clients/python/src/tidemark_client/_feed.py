@@ -3,23 +3,23 @@
 import asyncio
 from abc import ABC, abstractmethod
 from collections import deque
-from typing import Generic, Literal, Self, TypeAlias, TypeVar
+from typing import Literal, Self
+
+from google.protobuf.message import Message
 
 from tidemark_client import v1
 from tidemark_client._cluster import Cluster
 from tidemark_client._errors import ClosedError
 from tidemark_client._node import Node
 from tidemark_client._position import Position, position_message
-from tidemark_client._stream import M, Stream
+from tidemark_client._stream import Stream
 from tidemark_client._tasks import may_be_abandoned
 
-Item = TypeVar("Item")
-
-Consistency: TypeAlias = Literal["linearizable", "local"] | Position
+type Consistency = Literal["linearizable", "local"] | Position
 """How fresh a read must be: with all that was acknowledged, as the node has it, or at least up to a position."""
 
 
-class Feed(ABC, Generic[M, Item]):
+class Feed[M: Message, Item](ABC):
     def __init__(self, cluster: Cluster, what: str) -> None:
         self._cluster, self._what = cluster, what
         self._arrived: deque[Item] = deque()

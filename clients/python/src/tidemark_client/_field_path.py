@@ -1,7 +1,5 @@
 """The placeholder that `Selection.where` passes to its function, and what becomes of its comparisons."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import reduce

@@ -8,15 +8,15 @@ from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
 from functools import cache, cached_property
-from types import NoneType, UnionType
-from typing import Annotated, Any, Final, Literal, TypeAlias, Union, get_args, get_origin, get_type_hints
+from types import NoneType
+from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
 from tidemark_client._json import from_json, is_pydantic, is_record, stored_name, to_json
 from tidemark_client._timespan import Timespan
 
-Name: TypeAlias = tuple[str | int, ...]
+type Name = tuple[str | int, ...]
 """The keys on the way to a value. Only pydantic's `AliasPath` has several, and a `RootModel` has none."""
 
 # These classes of pydantic only stand for constraints.
@@ -139,7 +139,7 @@ def item_hints(cls: Any) -> dict[str, Any]:
 def alternatives(hint: Any) -> Iterator[tuple[Any, bool]]:
     """The members of a union without their wrappers, each with whether it is the value of a `Literal`."""
     origin = get_origin(hint)
-    if origin in (Union, UnionType):
+    if origin is Union:
         for member in get_args(hint):
             yield from alternatives(member)
     elif origin in (Annotated, Final):
@@ -211,7 +211,7 @@ def _former_names(cls: Any, annotations: list[Any], taken: list[str]) -> list[Na
 def _declared_in(annotation: Any) -> list[str]:
     if isinstance(annotation, Formerly):
         return list(annotation.names)
-    is_wrapper = get_origin(annotation) in (Annotated, Final, Union, UnionType)
+    is_wrapper = get_origin(annotation) in (Annotated, Final, Union)
     return [name for part in get_args(annotation) for name in _declared_in(part)] if is_wrapper else []
 
 

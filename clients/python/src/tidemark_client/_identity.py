@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 import grpc
 
@@ -14,8 +13,6 @@ from tidemark_client._failure import Failure, Outcome
 SERVER_INFO = "/tidemark.v1.EventStore/GetServerInfo"
 _KEY = "tidemark-cluster-identity"
 
-Info = TypeVar("Info", v1.GetServerInfoResponse, v1.GetClusterInfoResponse)
-
 
 class Pin:
     """Stands for one cluster. Its identity can only grow longer: a client that moves makes another pin."""
@@ -26,7 +23,9 @@ class Pin:
     def matches(self, reported: str) -> bool:
         return not reported or reported.startswith(self.identity)
 
-    async def check(self, ask: Callable[[], Awaitable[Info]], is_configured: bool) -> Info:
+    async def check[Info: (v1.GetServerInfoResponse, v1.GetClusterInfoResponse)](
+        self, ask: Callable[[], Awaitable[Info]], is_configured: bool
+    ) -> Info:
         """Asks a node who it is, and raises `Failure` if it is of another cluster."""
         while True:
             sent, info = self.identity, await ask()

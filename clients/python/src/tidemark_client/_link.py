@@ -11,7 +11,7 @@ import math
 import os
 from collections.abc import Awaitable
 from time import monotonic
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import grpc
 
@@ -19,8 +19,6 @@ from tidemark_client import _fork
 from tidemark_client._credentials import Metadata
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._tasks import Tasks, logger
-
-T = TypeVar("T")
 
 PING = "/tidemark.v1.EventStore/Ping"
 # gRPC's own keepalive notices a silent node too late.
@@ -55,9 +53,9 @@ class Pinged(enum.Enum):
 class Inquiry(Protocol):
     """The ways to learn about the node of a silent link."""
 
-    async def ping(self, silent: "Link") -> Pinged: ...
+    async def ping(self, silent: Link) -> Pinged: ...
 
-    async def is_uploading(self, silent: "Link", is_replaced: bool) -> bool:
+    async def is_uploading(self, silent: Link, is_replaced: bool) -> bool:
         """Whether the node says, over a new connection, that an upload is arriving on the silent one."""
 
 
@@ -76,7 +74,6 @@ class Link:
         """The calls that the other side takes at once, as far as known."""
         self._address, self._tasks, self._inquiry, self._is_spare = address, tasks, inquiry, is_spare
         self._channel: grpc.aio.Channel | None = channel
-        # Python 3.11 makes a system call each time it looks for the running loop.
         self._loop = asyncio.get_running_loop()
         self._methods: dict[str, grpc.aio.UnaryUnaryMultiCallable[bytes, bytes]] = {}
         self._open: dict[int, Any] = {}
@@ -195,8 +192,8 @@ class Link:
             self._begin_watching()
         return self._last_id
 
-    async def _receive(self, answer: Awaitable[T], call: int = 0) -> T:
-        task = asyncio.current_task(self._loop)
+    async def _receive[T](self, answer: Awaitable[T], call: int = 0) -> T:
+        task = asyncio.current_task()
         assert task is not None
         cancellations = task.cancelling()
         try:

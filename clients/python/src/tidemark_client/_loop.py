@@ -6,12 +6,10 @@ import contextlib
 import os
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from tidemark_client import _fork
 from tidemark_client._errors import ClosedError
-
-T = TypeVar("T")
 
 
 class LoopThread:
@@ -28,18 +26,18 @@ class LoopThread:
         self._thread_id = self._thread.ident
         _fork.protect(self)
 
-    def submit(self, work: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
+    def submit[T](self, work: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
         try:
             self.check_caller()
             with self._lock:
                 if self._is_closed:
                     raise ClosedError
                 return asyncio.run_coroutine_threadsafe(work, self._loop)
-        except (RuntimeError, ClosedError):
+        except RuntimeError, ClosedError:
             work.close()
             raise
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """A caller that is interrupted gives the call up."""
         future = self.submit(work)
         try:
@@ -82,7 +80,7 @@ class LoopThread:
 
 
 def _report(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-    # gRPC wakes all loops of a process by one socket. With grpcio 1.74, those that come second fail to read it.
+    # gRPC wakes all loops of a process by one socket. Those that come second fail to read it.
     if not (isinstance(context.get("exception"), BlockingIOError) and "PollerCompletionQueue" in context["message"]):
         loop.default_exception_handler(context)
 

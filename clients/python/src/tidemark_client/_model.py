@@ -1,20 +1,15 @@
 """Decision models and commands. Each model is one of the facts of `decide`, so only nodes match events."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Generic, TypedDict, TypeVar, TypeVarTuple
+from typing import TypedDict
 
 from tidemark_client._decide import Decision, DecisionContext
 from tidemark_client._events import Tracking
 from tidemark_client._facts import Facts, Found
 from tidemark_client._query import Query
 from tidemark_client._typed import Codec
-
-S = TypeVar("S")
-States = TypeVarTuple("States")
 
 
 class ExecuteOptions(TypedDict, total=False):
@@ -29,7 +24,7 @@ class ExecuteOptions(TypedDict, total=False):
 
 
 @dataclass(frozen=True)
-class Model(Generic[*States]):
+class Model[*States]:
     """A state that is folded from the events of a query; a `Selection` makes one.
 
     `a + b` has both states, which are read as of one position.
@@ -42,13 +37,13 @@ class Model(Generic[*States]):
     _fold: Callable[[Iterator[Found]], tuple[*States]]
     _codecs: tuple[Mapping[str, Codec], ...] = field(default=(), compare=False, repr=False)
 
-    def __add__(self, other: Model[S]) -> Model[*States, S]:
+    def __add__[S](self, other: Model[S]) -> Model[*States, S]:
         def fold(found: Iterator[Found]) -> tuple[*States, S]:
             return (*self._fold(found), *other._fold(found))
 
         return Model(self.query | other.query, self._facts + other._facts, fold, self._codecs + other._codecs)
 
-    def map(self, derive: Callable[[*States], S]) -> Model[S]:
+    def map[S](self, derive: Callable[[*States], S]) -> Model[S]:
         """A model whose state is derived from the states of this one."""
         return Model(self.query, self._facts, lambda found: (derive(*self._fold(found)),), self._codecs)
 
@@ -72,7 +67,7 @@ class Command:
         return state_of(self._model, context.found)
 
 
-def state_of(model: Model[S], found: list[Found]) -> S:
+def state_of[S](model: Model[S], found: list[Found]) -> S:
     state, *more = tuple[S, ...](model._fold(iter(found)))
     if more:
         raise TypeError("this model has several states: join them with map()")

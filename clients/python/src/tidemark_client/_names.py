@@ -38,7 +38,7 @@ def stored_time(value: object, rounds_up: bool) -> str:
         if isinstance(value, datetime) and value.utcoffset() is not None:
             moment = value.astimezone(UTC) + timedelta(microseconds=999 if rounds_up else 0)
             return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass
     raise ValueError(
         f"cannot compare @time with {value!r}: give a datetime with a zone, or a string like 2026-01-31 or "

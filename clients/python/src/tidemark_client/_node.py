@@ -14,7 +14,7 @@ from tidemark_client._failure import Failure, Outcome, backoff
 from tidemark_client._identity import Pin
 from tidemark_client._links import Links
 from tidemark_client._room import Room
-from tidemark_client._stream import M, Stream
+from tidemark_client._stream import Stream
 from tidemark_client._tasks import Tasks, logger
 
 _LOG_IN = "/tidemark.v1.Access/LogIn"
@@ -38,7 +38,9 @@ class Node:
         self._avoided_until = 0.0
         self._warned_of: str | None = None
 
-    async def unary(self, path: str, response: type[M], request: bytes, deadline: float, extra: Metadata = ()) -> M:
+    async def unary[M: Message](
+        self, path: str, response: type[M], request: bytes, deadline: float, extra: Metadata = ()
+    ) -> M:
         authorization: Metadata = ()
         if path == _LOG_IN:
             if not self._endpoint.is_private:
@@ -62,7 +64,7 @@ class Node:
             if room is not None:
                 room.leave()
 
-    async def stream(
+    async def stream[M: Message](
         self, path: str, response: type[M], request: Message | None, deadline: float, extra: Metadata = ()
     ) -> Stream[M]:
         """Without a `request` the stream goes both ways."""

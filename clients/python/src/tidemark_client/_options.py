@@ -3,7 +3,7 @@
 import os
 from collections.abc import Sequence
 from dataclasses import KW_ONLY, dataclass
-from typing import Self, TypeAlias
+from typing import Self
 
 from tidemark_client._credentials import Credentials
 from tidemark_client._identity import parse_identity
@@ -91,7 +91,7 @@ class Options:
         )
 
 
-Target: TypeAlias = Options | str | Sequence[str]
+type Target = Options | str | Sequence[str]
 """Options, or only their addresses."""
 
 

@@ -3,15 +3,15 @@
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 import psycopg
 from psycopg.pq import TransactionStatus
 
 from tidemark_client._tasks import logger
 
-AnyConnection: TypeAlias = psycopg.Connection[Any] | psycopg.AsyncConnection[Any]
-Row: TypeAlias = Sequence[Any]
+type AnyConnection = psycopg.Connection[Any] | psycopg.AsyncConnection[Any]
+type Row = Sequence[Any]
 
 # IF NOT EXISTS alone fails if two instances start together, and needs the privilege CREATE even if the table exists.
 CREATE = """DO $$ BEGIN IF to_regclass('tidemark_checkpoints') IS NULL THEN

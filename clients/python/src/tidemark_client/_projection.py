@@ -3,24 +3,21 @@
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from threading import Semaphore
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from tidemark_client._async_client import AsyncClient
 from tidemark_client._client import Client
 from tidemark_client._position import Position
 from tidemark_client._projection_run import Access, Batch, Runner
 from tidemark_client._selection import Selection
-from tidemark_client._store import AsyncStore, Db, Store
+from tidemark_client._store import AsyncStore, Store
 from tidemark_client._store_calls import async_read_within, read_within
-
-E = TypeVar("E")
-T = TypeVar("T")
 
 # However many calls of `wait` give up on a database that hangs, only so many of their threads stay behind.
 _READS_MAX = 8
 
 
-class Projection(Generic[Db]):
+class Projection[Db]:
     """Keeps a read model up to date. Of the instances with one `name`, one is active and the others stand by.
 
     `apply` gets whole saves. It runs in the caller's thread, in the transaction that stores the checkpoint, and must
@@ -31,7 +28,7 @@ class Projection(Generic[Db]):
     The events at the positions in `skip` are neither decoded nor applied.
     """
 
-    def __init__(
+    def __init__[E](
         self,
         client: Client,
         boundary: str,
@@ -42,7 +39,7 @@ class Projection(Generic[Db]):
         *,
         skip: Iterable[Position] = (),
     ) -> None:
-        async def in_loop(work: Coroutine[Any, Any, T]) -> T:
+        async def in_loop[T](work: Coroutine[Any, Any, T]) -> T:
             return client._loop.run(work)
 
         async def load() -> str:
@@ -113,10 +110,10 @@ class Projection(Generic[Db]):
         _drive(self._runner.accept_selection())
 
 
-class AsyncProjection(Generic[Db]):
+class AsyncProjection[Db]:
     """A `Projection` for asyncio."""
 
-    def __init__(
+    def __init__[E](
         self,
         client: AsyncClient,
         boundary: str,

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import groupby
 from time import monotonic
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeVar
 
 from tidemark_client import v1
 from tidemark_client._async_client import AsyncClient
@@ -26,10 +26,10 @@ from tidemark_client._subscription import Arrived, AsyncSubscription
 from tidemark_client._tasks import logger
 from tidemark_client._whole_saves import WholeSaves
 
-E = TypeVar("E")
-T = TypeVar("T")
+Decoded = TypeVar("Decoded")
 
-Batch: TypeAlias = list[tuple[E, Event]]
+# With `type`, programs could not call it or derive from it.
+Batch = list[tuple[Decoded, Event]]
 """Whole saves in the order of the log, each event with the stored one that it was decoded from."""
 
 # An idle projection looks for a reset of its checkpoint this often.
@@ -115,7 +115,7 @@ class Runner:
         def time_left() -> float:
             return max(deadline + _GRACE - monotonic(), 0)
 
-        async def in_time(work: Coroutine[Any, Any, T]) -> T:
+        async def in_time[T](work: Coroutine[Any, Any, T]) -> T:
             try:
                 return await self._ask(asyncio.wait_for(work, time_left()))
             except TimeoutError:
@@ -177,7 +177,7 @@ class Runner:
                 raise
             return None
 
-    async def _patiently(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def _patiently[T](self, work: Callable[[], Awaitable[T]]) -> T:
         """The pause stays short: beside an active instance, a strict isolation level refuses many attempts."""
         deadline = monotonic() + self._patience
         while True:
@@ -362,7 +362,7 @@ class Runner:
         is_transient = self._access.is_transient
         return is_transient is not None and any(map(is_transient, causes(error)))
 
-    async def _ask(self, work: Coroutine[Any, Any, T]) -> T:
+    async def _ask[T](self, work: Coroutine[Any, Any, T]) -> T:
         result: T = await self._access.in_loop(work)
         return result
 

@@ -1,7 +1,5 @@
 """Builds queries, so that values from outside cannot change their meaning."""
 
-from __future__ import annotations
-
 import dataclasses
 import math
 from collections.abc import Callable, Iterable
@@ -10,20 +8,19 @@ from datetime import date
 from decimal import Decimal
 from enum import Enum
 from functools import reduce
-from typing import NoReturn, TypeAlias, TypeVar, overload
+from typing import NoReturn, overload
 from uuid import UUID
 
 from tidemark_client import v1
 from tidemark_client._json import stored_scalar
 from tidemark_client._names import STORE_FIELDS, TIME, mistake_in, stored_time
 
-Ordered: TypeAlias = str | int | float | Decimal | date | UUID | Enum
+type Ordered = str | int | float | Decimal | date | UUID | Enum
 """A value that has an order."""
 
-Tag: TypeAlias = tuple[str, str, str]
+type Tag = tuple[str, str, str]
 """A name, an operator and a value."""
 
-Q = TypeVar("Q")
 
 _STORE_PREFIX = "__"
 _ALTERNATIVES_MAX = 1024
@@ -130,7 +127,7 @@ class Query(_Alternatives):
         return _in_both_orders(_product, self, other)
 
 
-QueryLike: TypeAlias = Query | Criterion | str
+type QueryLike = Query | Criterion | str
 """A built query, or a text such as `@type=OrderPlaced and total>=10`. Never put values from outside into a text."""
 
 
@@ -174,7 +171,7 @@ def any_of(alternatives: Iterable[Criterion | Query]) -> Query:
     return _in_both_orders(_union, *alternatives)
 
 
-def as_sent_before(query: Q) -> Q | Query:
+def as_sent_before[Q](query: Q) -> Q | Query:
     """The same object, unless a set was sorted for it."""
     return query._unsorted if isinstance(query, Query) and query._unsorted is not None else query
 

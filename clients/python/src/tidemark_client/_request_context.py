@@ -1,7 +1,5 @@
 """Who acts and why: set once per request, and added to every event that is appended within it (ADR 052)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -107,5 +105,5 @@ def stamp(save: v1.SaveEventsRequest) -> None:
 def _members(json: bytes | msgspec.Raw) -> dict[str, msgspec.Raw] | None:
     try:
         return msgspec.json.decode(json, type=dict[str, msgspec.Raw])
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return None

@@ -35,7 +35,7 @@ def difference(saved: Any, read: Any, path: str = "") -> str | None:
 def _is_equal(saved: Any, read: Any) -> bool:
     try:
         return bool(saved == read)
-    except (TypeError, ValueError):  # Arrays compare by element.
+    except TypeError, ValueError:  # Arrays compare by element.
         return repr(saved) == repr(read)
 
 
@@ -47,5 +47,5 @@ def _has_same_json(saved: object, read: object) -> bool:
     """A field without a precise type reads a time back as a text, and a float as a decimal."""
     try:
         return bool(from_json(pydantic_json(saved)) == from_json(pydantic_json(read)))
-    except (ImportError, TypeError, ValueError):
+    except ImportError, TypeError, ValueError:
         return False

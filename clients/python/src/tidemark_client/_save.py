@@ -1,5 +1,7 @@
 """Saves events, with one idempotency key for all attempts."""
 
+from __future__ import annotations
+
 import hashlib
 import os
 import time
@@ -49,7 +51,7 @@ class Saver:
     async def send(
         self,
         save: v1.SaveEventsRequest,
-        span: "Span | None",
+        span: Span | None,
         deadline: float | None,
         failed: tuple[Node, Failure] | None = None,
         sent_to: Pin | None = None,

@@ -1,33 +1,24 @@
 """A query that knows the classes of its events."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field
 from functools import reduce
-from typing import Any, Generic, TypeVar, cast, overload
+from typing import Any, cast, overload
 
 from tidemark_client._cached import Cached, CachedFacts
 from tidemark_client._errors import DecodeError
 from tidemark_client._events import Event
 from tidemark_client._facts import Folded, Found, Latest
 from tidemark_client._field_path import Compared, FieldPath, resolved
-from tidemark_client._model import Model, S
+from tidemark_client._model import Model
 from tidemark_client._query import Criterion, Query, any_of, tag
 from tidemark_client._type_watch import Watch, check_types, watch_of
 from tidemark_client._typed import Codec, codec_of
 
-E = TypeVar("E", covariant=True)
-A = TypeVar("A")
-B = TypeVar("B")
-C = TypeVar("C")
-D = TypeVar("D")
-F = TypeVar("F")
-
 
 @dataclass(frozen=True)
-class Selection(Query, Generic[E]):
+class Selection[E](Query):
     """Typed events; `select` makes one, and `|` joins two. Every call that takes a query takes it."""
 
     _codecs: Mapping[str, Codec] = field(compare=False, repr=False)
@@ -53,15 +44,15 @@ class Selection(Query, Generic[E]):
         watches = _joined(self._watches, found)
         return Selection(resolved(marked._criteria, class_of, compared), self._codecs, watches, _unsorted=unsorted)
 
-    def fold(self, initial: S, evolve: Callable[[S, E], S], cached: Cached | None = None) -> Model[S]:
+    def fold[S](self, initial: S, evolve: Callable[[S, E], S], cached: Cached | None = None) -> Model[S]:
         """A model whose state begins as a copy of `initial`, and evolves with each event in the order of the log."""
         return self._fold(initial, lambda state, event: evolve(state, self.decode(event)), cached)
 
-    def fold_stored(self, initial: S, evolve: Callable[[S, E, Event], S], cached: Cached | None = None) -> Model[S]:
+    def fold_stored[S](self, initial: S, evolve: Callable[[S, E, Event], S], cached: Cached | None = None) -> Model[S]:
         """As `fold`, and `evolve` also gets the stored event, with its position, times and metadata."""
         return self._fold(initial, lambda state, event: evolve(state, self.decode(event), event), cached)
 
-    def _fold(self, initial: S, evolve: Callable[[S, Event], S], cached: Cached | None) -> Model[S]:
+    def _fold[S](self, initial: S, evolve: Callable[[S, Event], S], cached: Cached | None) -> Model[S]:
         if cached is not None:
             facts = CachedFacts(self._criteria, cached, initial, evolve)
             return Model(self, (facts,), lambda found: (cast(Folded, next(found)).state,), (self._codecs,))
@@ -97,7 +88,7 @@ class Selection(Query, Generic[E]):
         return value
 
     @overload
-    def __or__(self, other: Selection[A]) -> Selection[E | A]: ...
+    def __or__[A](self, other: Selection[A]) -> Selection[E | A]: ...
     @overload
     def __or__(self, other: Criterion | Query) -> Query: ...
     def __or__(self, other: Criterion | Query) -> Query:
@@ -110,17 +101,19 @@ class Selection(Query, Generic[E]):
 
 
 @overload
-def select(a: type[A], /) -> Selection[A]: ...
+def select[A](a: type[A], /) -> Selection[A]: ...
 @overload
-def select(a: type[A], b: type[B], /) -> Selection[A | B]: ...
+def select[A, B](a: type[A], b: type[B], /) -> Selection[A | B]: ...
 @overload
-def select(a: type[A], b: type[B], c: type[C], /) -> Selection[A | B | C]: ...
+def select[A, B, C](a: type[A], b: type[B], c: type[C], /) -> Selection[A | B | C]: ...
 @overload
-def select(a: type[A], b: type[B], c: type[C], d: type[D], /) -> Selection[A | B | C | D]: ...
+def select[A, B, C, D](a: type[A], b: type[B], c: type[C], d: type[D], /) -> Selection[A | B | C | D]: ...
 @overload
-def select(a: type[A], b: type[B], c: type[C], d: type[D], f: type[F], /) -> Selection[A | B | C | D | F]: ...
+def select[A, B, C, D, F](
+    a: type[A], b: type[B], c: type[C], d: type[D], f: type[F], /
+) -> Selection[A | B | C | D | F]: ...
 @overload
-def select(*classes: type[A]) -> Selection[A]: ...
+def select[A](*classes: type[A]) -> Selection[A]: ...
 def select(*classes: type) -> Selection[Any]:
     """The events of these dataclasses or pydantic models, but not of their subclasses.
 

@@ -86,7 +86,7 @@ def _saves_of(events: list[Event]) -> list[Span]:
 def _ending(span: Span) -> Iterator[Span]:
     try:
         yield span
-    except (Exception, CancelledError):
+    except Exception, CancelledError:
         # The text of the error is left out, because it may quote an event.
         span.set_status(trace.Status(trace.StatusCode.ERROR))
         raise

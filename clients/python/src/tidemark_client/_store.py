@@ -1,12 +1,10 @@
 """What projections and snapshots need of a database."""
 
 from collections.abc import Awaitable, Callable, Iterator
-from typing import Protocol, TypeVar
-
-Db = TypeVar("Db", covariant=True)
+from typing import Protocol
 
 
-class Store(Protocol[Db]):
+class Store[Db](Protocol):
     """A database with the tables of a projection and its checkpoint, which is an opaque string.
 
     A store may also have `is_transient(error) -> bool`. A projection outlasts the errors for which that is true.
@@ -24,7 +22,7 @@ class Store(Protocol[Db]):
         ...
 
 
-class AsyncStore(Protocol[Db]):
+class AsyncStore[Db](Protocol):
     """A `Store` for asyncio."""
 
     async def checkpoint(self, name: str) -> str:

@@ -7,17 +7,15 @@ from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future
 from contextvars import copy_context
 from threading import TIMEOUT_MAX, Semaphore, Thread
-from typing import Any, TypeVar
+from typing import Any
 
 from tidemark_client._tasks import may_be_abandoned
-
-T = TypeVar("T")
 
 # The event loop alone would not keep a task alive until it has wound up.
 _running: set[asyncio.Task[Any]] = set()
 
 
-def in_thread(call: Callable[[], T], room: Semaphore, seconds: float) -> Future[T]:
+def in_thread[T](call: Callable[[], T], room: Semaphore, seconds: float) -> Future[T]:
     """The threads of an executor would keep the process from ending."""
     future: Future[T] = Future()
 
@@ -60,7 +58,7 @@ async def async_read_within(read: Callable[[], Awaitable[str]], seconds: float) 
         task.cancel()
 
 
-async def cancelled_at_most_once(call: Coroutine[Any, Any, T]) -> T:
+async def cancelled_at_most_once[T](call: Coroutine[Any, Any, T]) -> T:
     """Passes the first cancellation on and waits for the call to wind up. A second one ends only that wait."""
     task = _in_task(call)
     try:
@@ -72,7 +70,7 @@ async def cancelled_at_most_once(call: Coroutine[Any, Any, T]) -> T:
     return task.result()
 
 
-def _in_task(call: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+def _in_task[T](call: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     task = may_be_abandoned(asyncio.create_task(call, name="tidemark-store"))
     _running.add(task)
     task.add_done_callback(_running.discard)

@@ -9,14 +9,14 @@ from decimal import MAX_PREC, Context, Decimal
 from enum import Enum
 from functools import cache, cached_property
 from itertools import pairwise
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 from uuid import UUID
 
 from tidemark_client._fields import Field, as_stored, fields_of, stored_at
 from tidemark_client._json import from_json, is_pydantic, is_record, pydantic_json
 from tidemark_client._timespan import Timespan
 
-Kind: TypeAlias = Literal["text", "number", "boolean", "object", "array", "null"]
+type Kind = Literal["text", "number", "boolean", "object", "array", "null"]
 
 NUMBERS = (int, float, Decimal)
 _DAYS = [date(1999, 12, 31), date(2026, 1, 31), date(2026, 2, 1), date(2026, 10, 2), date(2031, 4, 9)]

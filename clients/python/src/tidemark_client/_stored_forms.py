@@ -4,12 +4,12 @@ import sys
 from collections.abc import Iterable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from typing import Any, TypeAlias
+from typing import Any
 from uuid import UUID
 
 from tidemark_client._timespan import Timespan
 
-Schema: TypeAlias = dict[str, Any]
+type Schema = dict[str, Any]
 
 _KEYWORD = "x-stored-as"
 _HOUR_AND_MINUTE = r"([01]\d|2[0-3]):[0-5]\d"

@@ -3,17 +3,14 @@
 import asyncio
 import contextlib
 from time import monotonic
-from typing import Generic, TypeVar
 
 from google.protobuf.message import Message
 
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._link import Link
 
-M = TypeVar("M", bound=Message)
 
-
-class Stream(Generic[M]):
+class Stream[M: Message]:
     """It has no deadline, which would end the whole stream."""
 
     _timer: asyncio.TimerHandle

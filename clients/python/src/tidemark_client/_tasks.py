@@ -3,13 +3,11 @@
 import asyncio
 import logging
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from tidemark_client._errors import ClosedError
 
 logger = logging.getLogger("tidemark_client")
-
-T = TypeVar("T")
 
 
 class Tasks:
@@ -17,7 +15,7 @@ class Tasks:
         self.is_closed = False
         self._running: set[asyncio.Task[Any]] = set()
 
-    def spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def spawn[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         if self.is_closed:
             work.close()
             raise ClosedError
@@ -34,7 +32,7 @@ class Tasks:
         await asyncio.gather(*running, return_exceptions=True)
 
 
-def may_be_abandoned(task: asyncio.Task[T]) -> asyncio.Task[T]:
+def may_be_abandoned[T](task: asyncio.Task[T]) -> asyncio.Task[T]:
     """Keeps asyncio from logging an error that nobody has waited for."""
     task.add_done_callback(lambda ended: ended.cancelled() or ended.exception())
     return task

@@ -128,7 +128,7 @@ class Topology:
         deadline = monotonic() + _SUCCESSOR_TIMEOUT
         try:
             info = await witness.unary(_CLUSTER_INFO, v1.GetClusterInfoResponse, b"", deadline, silent)
-        except (Failure, TidemarkError):
+        except Failure, TidemarkError:
             return False
         return info.term > known.term and info.leader_id not in (0, known.id)
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import cache, reduce
 from itertools import pairwise
-from typing import Any, TypeAlias
+from typing import Any
 from uuid import UUID
 
 from tidemark_client._fields import Field, Name, fields_of
@@ -16,7 +16,7 @@ from tidemark_client._operand import NeverMatches, Operand, holds, number_in, op
 from tidemark_client._query import Tag, check_alternatives, negated, text_of
 from tidemark_client._stored_field import StoredField, Untranslatable, stored_fields
 
-Alternatives: TypeAlias = list[tuple[Tag, ...]]
+type Alternatives = list[tuple[Tag, ...]]
 
 ALWAYS: Alternatives = [()]
 _FRESH_SAMPLES = 8
@@ -188,7 +188,7 @@ def _vacant_values(field: StoredField, depth: int) -> list[Any]:
 def _is_fresh(make: Callable[[], Any]) -> bool:
     try:
         made = [make() for _ in range(_FRESH_SAMPLES)]
-    except (TypeError, ValueError):  # It needs the other fields.
+    except TypeError, ValueError:  # It needs the other fields.
         return False
     if isinstance(made[0], datetime):
         return bool(made[0].microsecond or made[-1].microsecond)

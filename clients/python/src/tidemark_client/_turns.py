@@ -9,7 +9,7 @@ TURN_MAX = 1.0
 
 
 class Queue:
-    def __init__(self, queues: dict[Hashable, "Queue"], keys: Sequence[Hashable]) -> None:
+    def __init__(self, queues: dict[Hashable, Queue], keys: Sequence[Hashable]) -> None:
         self._queues, self._keys = queues, keys
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._head: asyncio.Future[None] | None = None

@@ -45,7 +45,7 @@ def check_types(event: Event, watches: tuple[Watch, ...]) -> None:
             continue
         try:
             data = from_json(event.data) if data is None else data
-        except (msgspec.DecodeError, ValueError):
+        except msgspec.DecodeError, ValueError:
             return
         for name in watch.names:
             if (kind := kind_of(stored_at(data, name))) != "null" and kind not in watch.kinds:

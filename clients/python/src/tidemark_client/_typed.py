@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property, partial
-from typing import Any, TypeAlias, TypedDict, TypeVar, Unpack
+from typing import Any, TypedDict, Unpack
 
 import msgspec
 
@@ -15,12 +15,10 @@ from tidemark_client._json import from_json, is_pydantic, is_record, to_json
 from tidemark_client._renames import marks_of, rename
 from tidemark_client._same_value import difference
 
-T = TypeVar("T")
-
-Events: TypeAlias = NewEvent | Record | Iterable[object]
+type Events = NewEvent | Record | Iterable[object]
 """One event or several. Each is a `NewEvent`, or an instance of a dataclass or of a pydantic model."""
 
-Upcast: TypeAlias = Callable[[dict[str, Any], Event], Mapping[str, Any]]
+type Upcast = Callable[[dict[str, Any], Event], Mapping[str, Any]]
 
 
 class EventOptions(TypedDict, total=False):
@@ -101,7 +99,7 @@ def _check_upcast(cls: type, event: Event) -> None:
 _codecs: dict[type, Codec] = {}
 
 
-def stored_as(
+def stored_as[T](
     name: str | None = None, *, formerly: str | Iterable[str] = (), upcast: Upcast | None = None
 ) -> Callable[[type[T]], type[T]]:
     """Decorates the class of an event. `name` is its event type, by default the name of the class.

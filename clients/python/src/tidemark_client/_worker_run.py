@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
 from time import monotonic
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster, has_worked
@@ -23,8 +23,8 @@ from tidemark_client._tasks import logger, may_be_abandoned
 from tidemark_client._work import Park, RetryAfter, Summary, Work
 
 # An event, whichever delivery has brought it: the incarnation of its boundary, the epoch of its group, its position.
-_Key: TypeAlias = tuple[int, int, Position]
-_About: TypeAlias = Literal["success", "failure", "parking", "giving back", "time"]
+type _Key = tuple[int, int, Position]
+type _About = Literal["success", "failure", "parking", "giving back", "time"]
 
 # Three heartbeats of a node.
 _SILENCE_MAX = 30.0

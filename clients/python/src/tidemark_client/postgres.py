@@ -11,7 +11,7 @@ from contextlib import (
     nullcontext,
     suppress,
 )
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Protocol
 
 import psycopg
 from psycopg import AsyncConnection, Connection
@@ -25,8 +25,6 @@ from tidemark_client._store_calls import cancelled_at_most_once
 
 __all__ = ["AsyncPostgresStore", "PostgresStore"]
 
-_T = TypeVar("_T")
-_C = TypeVar("_C", bound=sql.AnyConnection)
 
 # A store that connects by a function reads checkpoints on so many connections, however many requests wait.
 _READS_MAX = 4
@@ -40,7 +38,7 @@ class _AsyncPool(Protocol):
     def connection(self) -> AbstractAsyncContextManager[AsyncConnection[Any]]: ...
 
 
-class _Store(Generic[_C]):
+class _Store[C: sql.AnyConnection]:
     """Knows which connections may be used again. It does no I/O."""
 
     # Seconds: the wait for the lock of the checkpoint, and the silence after which its holder counts as dead.
@@ -49,11 +47,11 @@ class _Store(Generic[_C]):
     _has_table = False
     _recipe: sql.Recipe | None = None
 
-    def __init__(self, given: _C | None) -> None:
+    def __init__(self, given: C | None) -> None:
         self._given = given
         self._is_given_replaced = False
         # The store's own connections between two calls.
-        self._idle: list[_C] = []
+        self._idle: list[C] = []
         self._guard = threading.Lock()
         self._times_closed = 0
 
@@ -65,7 +63,7 @@ class _Store(Generic[_C]):
         timeout = f"{round(self._lock_timeout * 1000)}ms"
         return (sql.BEGIN_RESET,) if expected is None else (sql.BEGIN_BATCH, timeout, name)
 
-    def _is_spoiled(self, db: _C, error: BaseException | None) -> bool:
+    def _is_spoiled(self, db: C, error: BaseException | None) -> bool:
         """After a transient error, a new connection may do better: the old one may lead to a demoted primary."""
         if db.broken:
             return True
@@ -77,7 +75,7 @@ class _Store(Generic[_C]):
             return not sql.is_idle(db)
         return any(map(self.is_transient, causes(error)))
 
-    def _take_idle(self) -> _C | None:
+    def _take_idle(self) -> C | None:
         if self._given is not None:
             # The application may have broken its connection between two calls.
             if self._given.broken:
@@ -91,7 +89,7 @@ class _Store(Generic[_C]):
         """Without a recipe there can be no copy, so the store stays with what it has."""
         self._is_given_replaced = self._recipe is not None
 
-    def _put_back(self, db: _C, error: BaseException | None, times_closed: int) -> list[_C]:
+    def _put_back(self, db: C, error: BaseException | None, times_closed: int) -> list[C]:
         """Keeps the connection for the next call, or returns it to be closed. The application's is never closed."""
         is_spoiled = self._is_spoiled(db, error)
         if db is self._given:
@@ -104,7 +102,7 @@ class _Store(Generic[_C]):
                 self._idle.append(db)
         return [] if is_kept else [db]
 
-    def _take_all_own(self) -> list[_C]:
+    def _take_all_own(self) -> list[C]:
         """The idle connections to close. `_put_back` returns those that are in use now."""
         with self._guard:
             self._times_closed += 1
@@ -112,7 +110,7 @@ class _Store(Generic[_C]):
         return own
 
     @contextmanager
-    def _ended_if_spoiled(self, pooled: _C) -> Iterator[None]:
+    def _ended_if_spoiled(self, pooled: C) -> Iterator[None]:
         """A pool replaces a connection that comes back ended. With `close_returns`, `close` would not end it."""
         try:
             yield
@@ -268,7 +266,7 @@ class AsyncPostgresStore(_Store[AsyncConnection[Any]]):
         for db in self._take_all_own():
             await db.close()
 
-    async def _sparing_given(self, call: Coroutine[Any, Any, _T]) -> _T:
+    async def _sparing_given[T](self, call: Coroutine[Any, Any, T]) -> T:
         """psycopg closes a connection if it is cancelled again while it winds a statement up."""
         return await (call if self._given is None else cancelled_at_most_once(call))
 

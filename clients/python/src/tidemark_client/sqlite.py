@@ -4,7 +4,6 @@ import sqlite3
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any
 
 from tidemark_client._errors import ProjectionError
 
@@ -60,9 +59,9 @@ class SqliteStore:
     @contextmanager
     def _borrowed(self) -> Iterator[None]:
         """The transaction that `autocommit=False` keeps open would hold a lock or an old snapshot after each read."""
-        db: Any = self._db
+        db = self._db
         with self._lock:
-            if getattr(db, "autocommit", None) is not False:
+            if db.autocommit is not False:
                 yield
                 return
             db.commit()

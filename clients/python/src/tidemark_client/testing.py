@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
-from typing import Self, TypeVar, cast
+from typing import Self, cast
 
 from tidemark_client import v1
 from tidemark_client._cached import CachedFacts
@@ -28,7 +28,6 @@ __all__ = ["Fixture", "Outcome", "Server"]
 # pytest shows the line of the test instead of these.
 __tracebackhide__ = True
 
-X = TypeVar("X", bound=Exception)
 
 _SERVING = "serving clients on "
 # The shell cleans up when its input ends, so a test process that is killed leaves nothing behind.
@@ -68,7 +67,7 @@ class Server:
         self.address = line.partition(_SERVING)[2].split()[0]
         self.client = Client(self.address)
 
-    def fixture(self) -> "Fixture":
+    def fixture(self) -> Fixture:
         """Creates an empty boundary."""
         boundary = f"test_{uuid.uuid4().hex}"
         self.client.create_boundary(boundary)
@@ -111,7 +110,7 @@ class Fixture:
             self.client.save(self.boundary, events[start : start + _SAVE_EVENTS])
         return self
 
-    def when(self, command: Command) -> "Outcome":
+    def when(self, command: Command) -> Outcome:
         """Executes a command, after it has asserted that each cached model gives the state of a plain fold."""
         for facts in command._model._facts:
             if isinstance(facts, CachedFacts) and (difference := self._difference(facts)):
@@ -163,7 +162,7 @@ class Outcome:
         if saved != expected:
             raise AssertionError(f"the events differ\n   saved: {saved}\nexpected: {expected}")
 
-    def then_raises(self, kind: type[X], part: str = "") -> X:
+    def then_raises[X: Exception](self, kind: type[X], part: str = "") -> X:
         """Asserts that the command raised such an exception, with `part` in its message."""
         if self.error is None:
             raise AssertionError(f"expected {kind.__name__}, but the command saved {_compared(self.saved)}")

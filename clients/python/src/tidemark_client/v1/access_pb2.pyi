@@ -85,7 +85,7 @@ class User(_message.Message):
     disabled: bool
     has_password: bool
     changed_at: _types_pb2.Position
-    def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., roles: _Optional[_Iterable[str]] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., disabled: bool = ..., has_password: bool = ..., changed_at: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., roles: _Optional[_Iterable[str]] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., disabled: _Optional[bool] = ..., has_password: _Optional[bool] = ..., changed_at: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class AccessRole(_message.Message):
     __slots__ = ("name", "description", "grants", "claims", "changed_at")
@@ -117,7 +117,7 @@ class Token(_message.Message):
     issued_at: _timestamp_pb2.Timestamp
     expires_at: _timestamp_pb2.Timestamp
     session: bool
-    def __init__(self, id: _Optional[int] = ..., user: _Optional[str] = ..., description: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., issued_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., session: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., user: _Optional[str] = ..., description: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[Grant, _Mapping]]] = ..., issued_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., session: _Optional[bool] = ...) -> None: ...
 
 class LogInRequest(_message.Message):
     __slots__ = ("user", "password")
@@ -311,7 +311,7 @@ class NodeAccess(_message.Message):
     members_in_clear: bool
     clients_encrypted: bool
     members_encrypted: bool
-    def __init__(self, node_id: _Optional[int] = ..., enforces: bool = ..., clients_in_clear: bool = ..., members_in_clear: bool = ..., clients_encrypted: bool = ..., members_encrypted: bool = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., enforces: _Optional[bool] = ..., clients_in_clear: _Optional[bool] = ..., members_in_clear: _Optional[bool] = ..., clients_encrypted: _Optional[bool] = ..., members_encrypted: _Optional[bool] = ...) -> None: ...
 
 class SetAccessRequest(_message.Message):
     __slots__ = ("mode", "audit")
@@ -361,4 +361,4 @@ class Refusal(_message.Message):
     count: int
     last_at: _timestamp_pb2.Timestamp
     let_through: bool
-    def __init__(self, node_id: _Optional[int] = ..., rpc: _Optional[str] = ..., boundary: _Optional[str] = ..., caller: _Optional[str] = ..., host: _Optional[str] = ..., why: _Optional[str] = ..., count: _Optional[int] = ..., last_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., let_through: bool = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., rpc: _Optional[str] = ..., boundary: _Optional[str] = ..., caller: _Optional[str] = ..., host: _Optional[str] = ..., why: _Optional[str] = ..., count: _Optional[int] = ..., last_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., let_through: _Optional[bool] = ...) -> None: ...

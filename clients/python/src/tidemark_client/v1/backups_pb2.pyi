@@ -16,7 +16,7 @@ class TakeBackupRequest(_message.Message):
     consistency: _types_pb2.ReadConsistency
     boundary: str
     credentials: bool
-    def __init__(self, consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., boundary: _Optional[str] = ..., credentials: bool = ...) -> None: ...
+    def __init__(self, consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., boundary: _Optional[str] = ..., credentials: _Optional[bool] = ...) -> None: ...
 
 class TakeBackupResponse(_message.Message):
     __slots__ = ("data", "events", "events_total")

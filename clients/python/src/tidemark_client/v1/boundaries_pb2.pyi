@@ -72,7 +72,7 @@ class Retention(_message.Message):
     until_settled: bool
     partial_history: bool
     paused: bool
-    def __init__(self, max_age_ms: _Optional[int] = ..., max_events: _Optional[int] = ..., max_bytes: _Optional[int] = ..., until_settled: bool = ..., partial_history: bool = ..., paused: bool = ...) -> None: ...
+    def __init__(self, max_age_ms: _Optional[int] = ..., max_events: _Optional[int] = ..., max_bytes: _Optional[int] = ..., until_settled: _Optional[bool] = ..., partial_history: _Optional[bool] = ..., paused: _Optional[bool] = ...) -> None: ...
 
 class BoundaryDefinition(_message.Message):
     __slots__ = ("name", "description", "placement", "time_bucket_ms", "retention", "idempotency_retention_ms")
@@ -114,7 +114,7 @@ class Boundary(_message.Message):
     paused_by_clock: bool
     paused_by_restore: bool
     schema_mode: SchemaMode
-    def __init__(self, definition: _Optional[_Union[BoundaryDefinition, _Mapping]] = ..., state: _Optional[_Union[BoundaryState, str]] = ..., incarnation: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[str] = ..., quota: _Optional[_Union[Quota, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., held_since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., paused_by_clock: bool = ..., paused_by_restore: bool = ..., schema_mode: _Optional[_Union[SchemaMode, str]] = ...) -> None: ...
+    def __init__(self, definition: _Optional[_Union[BoundaryDefinition, _Mapping]] = ..., state: _Optional[_Union[BoundaryState, str]] = ..., incarnation: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[str] = ..., quota: _Optional[_Union[Quota, _Mapping]] = ..., removed_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., held_since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., paused_by_clock: _Optional[bool] = ..., paused_by_restore: _Optional[bool] = ..., schema_mode: _Optional[_Union[SchemaMode, str]] = ...) -> None: ...
 
 class CreateBoundaryRequest(_message.Message):
     __slots__ = ("definition", "wait_ms")
@@ -258,7 +258,7 @@ class ChangeBoundaryRequest(_message.Message):
     partial_history: bool
     paused: bool
     confirm: bool
-    def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., idempotency_retention_ms: _Optional[int] = ..., max_age_ms: _Optional[int] = ..., max_events: _Optional[int] = ..., max_bytes: _Optional[int] = ..., until_settled: bool = ..., partial_history: bool = ..., paused: bool = ..., confirm: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., description: _Optional[str] = ..., idempotency_retention_ms: _Optional[int] = ..., max_age_ms: _Optional[int] = ..., max_events: _Optional[int] = ..., max_bytes: _Optional[int] = ..., until_settled: _Optional[bool] = ..., partial_history: _Optional[bool] = ..., paused: _Optional[bool] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class ChangeBoundaryResponse(_message.Message):
     __slots__ = ("boundary", "preview", "wanted", "removes")
@@ -288,7 +288,7 @@ class RetentionPreview(_message.Message):
     has_conditions: bool
     clock_ms: int
     scheduled: int
-    def __init__(self, events: _Optional[int] = ..., bytes: _Optional[int] = ..., is_exact: bool = ..., undelivered: _Optional[int] = ..., has_conditions: bool = ..., clock_ms: _Optional[int] = ..., scheduled: _Optional[int] = ...) -> None: ...
+    def __init__(self, events: _Optional[int] = ..., bytes: _Optional[int] = ..., is_exact: _Optional[bool] = ..., undelivered: _Optional[int] = ..., has_conditions: _Optional[bool] = ..., clock_ms: _Optional[int] = ..., scheduled: _Optional[int] = ...) -> None: ...
 
 class ListHoldsRequest(_message.Message):
     __slots__ = ("boundary", "consistency")

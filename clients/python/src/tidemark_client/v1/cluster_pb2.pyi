@@ -48,7 +48,7 @@ class ScrubRequest(_message.Message):
     __slots__ = ("full",)
     FULL_FIELD_NUMBER: _ClassVar[int]
     full: bool
-    def __init__(self, full: bool = ...) -> None: ...
+    def __init__(self, full: _Optional[bool] = ...) -> None: ...
 
 class ScrubResponse(_message.Message):
     __slots__ = ("scrub_id",)
@@ -86,7 +86,7 @@ class AddMember(_message.Message):
     store_id: bytes
     stays_learner: bool
     moved_id: int
-    def __init__(self, peer_address: _Optional[str] = ..., store_id: _Optional[bytes] = ..., stays_learner: bool = ..., moved_id: _Optional[int] = ...) -> None: ...
+    def __init__(self, peer_address: _Optional[str] = ..., store_id: _Optional[bytes] = ..., stays_learner: _Optional[bool] = ..., moved_id: _Optional[int] = ...) -> None: ...
 
 class PromoteMember(_message.Message):
     __slots__ = ("node_id",)
@@ -150,7 +150,7 @@ class GetNodeStateRequest(_message.Message):
     __slots__ = ("check_schedule",)
     CHECK_SCHEDULE_FIELD_NUMBER: _ClassVar[int]
     check_schedule: bool
-    def __init__(self, check_schedule: bool = ...) -> None: ...
+    def __init__(self, check_schedule: _Optional[bool] = ...) -> None: ...
 
 class GetNodeStateResponse(_message.Message):
     __slots__ = ("node_id", "state", "quorum_contact_ms", "wall_clock_ms", "undecided_ms")
@@ -276,7 +276,7 @@ class MemberInfo(_message.Message):
     old_committed_index: int
     serves_if_superseded: bool
     filling_quotas: _containers.RepeatedCompositeFieldContainer[QuotaUse]
-    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: bool = ..., reachable: bool = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: bool = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: bool = ..., removal_waits_for_clock: bool = ..., archive_configured: bool = ..., archive_problem: _Optional[str] = ..., archive_held_bytes: _Optional[int] = ..., boundaries_with_unknown_names: _Optional[_Iterable[str]] = ..., indexed_percent: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., snapshot_needs_bytes: _Optional[int] = ..., commit_wait_ms: _Optional[int] = ..., abstained_ms_ago: _Optional[int] = ..., replication: _Optional[_Union[Replication, _Mapping]] = ..., forwarding_stalled_ms_ago: _Optional[int] = ..., old_committed_index: _Optional[int] = ..., serves_if_superseded: bool = ..., filling_quotas: _Optional[_Iterable[_Union[QuotaUse, _Mapping]]] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., voter: _Optional[bool] = ..., reachable: _Optional[bool] = ..., problem: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., version: _Optional[str] = ..., engine: _Optional[str] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., durable_applied_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_bytes: _Optional[int] = ..., database_bytes: _Optional[int] = ..., last_event_id: _Optional[int] = ..., clock_ms: _Optional[int] = ..., uptime_ms: _Optional[int] = ..., lag_entries: _Optional[int] = ..., fsync_p50_us: _Optional[int] = ..., fsync_p99_us: _Optional[int] = ..., nats_problem: _Optional[str] = ..., becomes_voter: _Optional[bool] = ..., store_id: _Optional[bytes] = ..., clock_offset_ms: _Optional[int] = ..., stamp_offset_ms: _Optional[int] = ..., feature_level: _Optional[int] = ..., free_bytes: _Optional[int] = ..., min_free_bytes: _Optional[int] = ..., costly_conditions: _Optional[_Iterable[_Union[CostlyCondition, _Mapping]]] = ..., disk_bytes: _Optional[int] = ..., certificate_expires_at_ms: _Optional[int] = ..., peer_certificate_expires_at_ms: _Optional[int] = ..., disk_problem: _Optional[str] = ..., scrubbed: _Optional[int] = ..., scrub_activity: _Optional[str] = ..., draining: _Optional[bool] = ..., removal_waits_for_clock: _Optional[bool] = ..., archive_configured: _Optional[bool] = ..., archive_problem: _Optional[str] = ..., archive_held_bytes: _Optional[int] = ..., boundaries_with_unknown_names: _Optional[_Iterable[str]] = ..., indexed_percent: _Optional[int] = ..., operations: _Optional[_Iterable[_Union[Operation, _Mapping]]] = ..., snapshot_needs_bytes: _Optional[int] = ..., commit_wait_ms: _Optional[int] = ..., abstained_ms_ago: _Optional[int] = ..., replication: _Optional[_Union[Replication, _Mapping]] = ..., forwarding_stalled_ms_ago: _Optional[int] = ..., old_committed_index: _Optional[int] = ..., serves_if_superseded: _Optional[bool] = ..., filling_quotas: _Optional[_Iterable[_Union[QuotaUse, _Mapping]]] = ...) -> None: ...
 
 class QuotaUse(_message.Message):
     __slots__ = ("boundary", "used_bytes", "allowed_bytes")
@@ -306,7 +306,7 @@ class Replication(_message.Message):
     error: str
     is_refused: bool
     has_lost_entries: bool
-    def __init__(self, wait_ms: _Optional[int] = ..., apply_wait_ms: _Optional[int] = ..., silent_ms: _Optional[int] = ..., bytes_per_second: _Optional[int] = ..., is_disk_busy: bool = ..., error: _Optional[str] = ..., is_refused: bool = ..., has_lost_entries: bool = ...) -> None: ...
+    def __init__(self, wait_ms: _Optional[int] = ..., apply_wait_ms: _Optional[int] = ..., silent_ms: _Optional[int] = ..., bytes_per_second: _Optional[int] = ..., is_disk_busy: _Optional[bool] = ..., error: _Optional[str] = ..., is_refused: _Optional[bool] = ..., has_lost_entries: _Optional[bool] = ...) -> None: ...
 
 class Operation(_message.Message):
     __slots__ = ("what", "percent", "left_ms")
@@ -340,7 +340,7 @@ class CompareReplicasResponse(_message.Message):
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     equal: bool
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaDigest]
-    def __init__(self, equal: bool = ..., replicas: _Optional[_Iterable[_Union[ReplicaDigest, _Mapping]]] = ...) -> None: ...
+    def __init__(self, equal: _Optional[bool] = ..., replicas: _Optional[_Iterable[_Union[ReplicaDigest, _Mapping]]] = ...) -> None: ...
 
 class ReplicaDigest(_message.Message):
     __slots__ = ("node_id", "digest", "applied_index", "row_count", "problem")
@@ -410,7 +410,7 @@ class DrainRequest(_message.Message):
     UNDO_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     undo: bool
-    def __init__(self, node_id: _Optional[int] = ..., undo: bool = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., undo: _Optional[bool] = ...) -> None: ...
 
 class DrainResponse(_message.Message):
     __slots__ = ("waiting_for",)
@@ -454,7 +454,7 @@ class ClientConnection(_message.Message):
     age_ms: int
     calls: int
     readers: _containers.RepeatedCompositeFieldContainer[ConnectedReader]
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., encrypted: bool = ..., user: _Optional[str] = ..., user_agent: _Optional[str] = ..., age_ms: _Optional[int] = ..., calls: _Optional[int] = ..., readers: _Optional[_Iterable[_Union[ConnectedReader, _Mapping]]] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., encrypted: _Optional[bool] = ..., user: _Optional[str] = ..., user_agent: _Optional[str] = ..., age_ms: _Optional[int] = ..., calls: _Optional[int] = ..., readers: _Optional[_Iterable[_Union[ConnectedReader, _Mapping]]] = ...) -> None: ...
 
 class ConnectedReader(_message.Message):
     __slots__ = ("boundary", "name", "group", "subscription_id", "lag_events", "lag_ms", "lag_is_exact")
@@ -472,7 +472,7 @@ class ConnectedReader(_message.Message):
     lag_events: int
     lag_ms: int
     lag_is_exact: bool
-    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., group: _Optional[str] = ..., subscription_id: _Optional[int] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., lag_is_exact: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., group: _Optional[str] = ..., subscription_id: _Optional[int] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., lag_is_exact: _Optional[bool] = ...) -> None: ...
 
 class GetDiagnosticsRequest(_message.Message):
     __slots__ = ("node_id",)
@@ -516,7 +516,7 @@ class ArchiveStatus(_message.Message):
     needs_base: bool
     gaps: int
     scrubbing: bool
-    def __init__(self, state: _Optional[_Union[ArchiveState, str]] = ..., timeline: _Optional[int] = ..., keep_ms: _Optional[int] = ..., base_every_ms: _Optional[int] = ..., writer_id: _Optional[int] = ..., lag_ms: _Optional[int] = ..., windows: _Optional[_Iterable[_Union[ArchiveWindow, _Mapping]]] = ..., base_at_ms: _Optional[int] = ..., needs_base: bool = ..., gaps: _Optional[int] = ..., scrubbing: bool = ...) -> None: ...
+    def __init__(self, state: _Optional[_Union[ArchiveState, str]] = ..., timeline: _Optional[int] = ..., keep_ms: _Optional[int] = ..., base_every_ms: _Optional[int] = ..., writer_id: _Optional[int] = ..., lag_ms: _Optional[int] = ..., windows: _Optional[_Iterable[_Union[ArchiveWindow, _Mapping]]] = ..., base_at_ms: _Optional[int] = ..., needs_base: _Optional[bool] = ..., gaps: _Optional[int] = ..., scrubbing: _Optional[bool] = ...) -> None: ...
 
 class ArchiveWindow(_message.Message):
     __slots__ = ("timeline", "from_ms", "to_ms")
@@ -540,7 +540,7 @@ class StartArchiveRequest(_message.Message):
     take_over: bool
     confirm: bool
     undo_erasures: bool
-    def __init__(self, keep_ms: _Optional[int] = ..., base_every_ms: _Optional[int] = ..., take_over: bool = ..., confirm: bool = ..., undo_erasures: bool = ...) -> None: ...
+    def __init__(self, keep_ms: _Optional[int] = ..., base_every_ms: _Optional[int] = ..., take_over: _Optional[bool] = ..., confirm: _Optional[bool] = ..., undo_erasures: _Optional[bool] = ...) -> None: ...
 
 class StartArchiveResponse(_message.Message):
     __slots__ = ("started", "timeline", "keep_ms", "base_every_ms", "ended_written_at_ms", "lost", "ended_cluster", "undone_erasures")
@@ -560,7 +560,7 @@ class StartArchiveResponse(_message.Message):
     lost: _containers.RepeatedCompositeFieldContainer[ArchiveWindow]
     ended_cluster: str
     undone_erasures: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, started: bool = ..., timeline: _Optional[int] = ..., keep_ms: _Optional[int] = ..., base_every_ms: _Optional[int] = ..., ended_written_at_ms: _Optional[int] = ..., lost: _Optional[_Iterable[_Union[ArchiveWindow, _Mapping]]] = ..., ended_cluster: _Optional[str] = ..., undone_erasures: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, started: _Optional[bool] = ..., timeline: _Optional[int] = ..., keep_ms: _Optional[int] = ..., base_every_ms: _Optional[int] = ..., ended_written_at_ms: _Optional[int] = ..., lost: _Optional[_Iterable[_Union[ArchiveWindow, _Mapping]]] = ..., ended_cluster: _Optional[str] = ..., undone_erasures: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class StopArchiveRequest(_message.Message):
     __slots__ = ()
@@ -584,7 +584,7 @@ class ScrubArchiveRequest(_message.Message):
     __slots__ = ("confirm",)
     CONFIRM_FIELD_NUMBER: _ClassVar[int]
     confirm: bool
-    def __init__(self, confirm: bool = ...) -> None: ...
+    def __init__(self, confirm: _Optional[bool] = ...) -> None: ...
 
 class ScrubArchiveResponse(_message.Message):
     __slots__ = ("scrub_id", "lost")
@@ -598,7 +598,7 @@ class RepairArchiveRequest(_message.Message):
     __slots__ = ("confirm",)
     CONFIRM_FIELD_NUMBER: _ClassVar[int]
     confirm: bool
-    def __init__(self, confirm: bool = ...) -> None: ...
+    def __init__(self, confirm: _Optional[bool] = ...) -> None: ...
 
 class RepairArchiveResponse(_message.Message):
     __slots__ = ("restorable_from_ms", "restorable_to_ms")

@@ -55,7 +55,7 @@ class EraseRequest(_message.Message):
     schemas: _containers.RepeatedCompositeFieldContainer[_event_types_pb2.EventTypeSchema]
     only_given_schemas: bool
     skip_copies: bool
-    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., id: _Optional[str] = ..., confirm: bool = ..., release_all: bool = ..., schemas: _Optional[_Iterable[_Union[_event_types_pb2.EventTypeSchema, _Mapping]]] = ..., only_given_schemas: bool = ..., skip_copies: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., reference: _Optional[str] = ..., id: _Optional[str] = ..., confirm: _Optional[bool] = ..., release_all: _Optional[bool] = ..., schemas: _Optional[_Iterable[_Union[_event_types_pb2.EventTypeSchema, _Mapping]]] = ..., only_given_schemas: _Optional[bool] = ..., skip_copies: _Optional[bool] = ...) -> None: ...
 
 class EraseResponse(_message.Message):
     __slots__ = ("erasure", "report")
@@ -97,7 +97,7 @@ class Erasure(_message.Message):
     parked_reasons: int
     archived: bool
     archived_until: _timestamp_pb2.Timestamp
-    def __init__(self, id: _Optional[str] = ..., boundary: _Optional[str] = ..., reference: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[ErasureState, str]] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., finished_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., events: _Optional[int] = ..., contexts: _Optional[int] = ..., dropped_events: _Optional[int] = ..., parked_reasons: _Optional[int] = ..., archived: bool = ..., archived_until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., boundary: _Optional[str] = ..., reference: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[ErasureState, str]] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., finished_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., events: _Optional[int] = ..., contexts: _Optional[int] = ..., dropped_events: _Optional[int] = ..., parked_reasons: _Optional[int] = ..., archived: _Optional[bool] = ..., archived_until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class ErasureReport(_message.Message):
     __slots__ = ("matches", "removed", "kept", "spared", "changed", "other_names", "warnings", "follows_renames", "unmatched_values")
@@ -119,7 +119,7 @@ class ErasureReport(_message.Message):
     warnings: _containers.RepeatedScalarFieldContainer[str]
     follows_renames: bool
     unmatched_values: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, matches: _Optional[int] = ..., removed: _Optional[_Iterable[_Union[RemovedField, _Mapping]]] = ..., kept: _Optional[_Iterable[str]] = ..., spared: _Optional[int] = ..., changed: _Optional[_Union[ErasureCounts, _Mapping]] = ..., other_names: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., follows_renames: bool = ..., unmatched_values: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, matches: _Optional[int] = ..., removed: _Optional[_Iterable[_Union[RemovedField, _Mapping]]] = ..., kept: _Optional[_Iterable[str]] = ..., spared: _Optional[int] = ..., changed: _Optional[_Union[ErasureCounts, _Mapping]] = ..., other_names: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., follows_renames: _Optional[bool] = ..., unmatched_values: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ErasureCounts(_message.Message):
     __slots__ = ("events", "contexts", "dropped_events", "parked_reasons")

@@ -86,7 +86,7 @@ class WriteResult(_message.Message):
     write_id: str
     already_applied: bool
     handles: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, log_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., write_id: _Optional[str] = ..., already_applied: bool = ..., handles: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, log_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., write_id: _Optional[str] = ..., already_applied: _Optional[bool] = ..., handles: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class SaveEventsStreamRequest(_message.Message):
     __slots__ = ("request_id", "save", "timeout_ms")
@@ -180,7 +180,7 @@ class GetEventsResponse(_message.Message):
     next_position: _types_pb2.Position
     context_position: _types_pb2.Position
     read_state: ReadState
-    def __init__(self, events: _Optional[_Iterable[_Union[Event, _Mapping]]] = ..., has_more: bool = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., context_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ...) -> None: ...
+    def __init__(self, events: _Optional[_Iterable[_Union[Event, _Mapping]]] = ..., has_more: _Optional[bool] = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., context_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ...) -> None: ...
 
 class ReadEventsRequest(_message.Message):
     __slots__ = ("boundary", "query", "from_position", "count", "direction", "consistency")
@@ -322,7 +322,7 @@ class GetWriteResultResponse(_message.Message):
     written: WriteResult
     read_state: ReadState
     fingerprint_matches: bool
-    def __init__(self, written: _Optional[_Union[WriteResult, _Mapping]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., fingerprint_matches: bool = ...) -> None: ...
+    def __init__(self, written: _Optional[_Union[WriteResult, _Mapping]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., fingerprint_matches: _Optional[bool] = ...) -> None: ...
 
 class GetDependentsRequest(_message.Message):
     __slots__ = ("boundary", "position", "from_position", "count", "consistency")
@@ -420,7 +420,7 @@ class ExplainQueryResponse(_message.Message):
     nearest_types: _containers.RepeatedScalarFieldContainer[str]
     schema_warning: str
     lookup_advice: str
-    def __init__(self, plans: _Optional[_Iterable[_Union[CriterionPlan, _Mapping]]] = ..., keys_examined: _Optional[int] = ..., budget_exceeded: bool = ..., latest_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., advised_fields: _Optional[_Iterable[str]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., unseen_fields: _Optional[_Iterable[str]] = ..., nearest_fields: _Optional[_Iterable[str]] = ..., unseen_types: _Optional[_Iterable[str]] = ..., nearest_types: _Optional[_Iterable[str]] = ..., schema_warning: _Optional[str] = ..., lookup_advice: _Optional[str] = ...) -> None: ...
+    def __init__(self, plans: _Optional[_Iterable[_Union[CriterionPlan, _Mapping]]] = ..., keys_examined: _Optional[int] = ..., budget_exceeded: _Optional[bool] = ..., latest_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., advised_fields: _Optional[_Iterable[str]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., unseen_fields: _Optional[_Iterable[str]] = ..., nearest_fields: _Optional[_Iterable[str]] = ..., unseen_types: _Optional[_Iterable[str]] = ..., nearest_types: _Optional[_Iterable[str]] = ..., schema_warning: _Optional[str] = ..., lookup_advice: _Optional[str] = ...) -> None: ...
 
 class CriterionPlan(_message.Message):
     __slots__ = ("criterion", "indexes", "description", "filters", "holds_events")
@@ -434,7 +434,7 @@ class CriterionPlan(_message.Message):
     description: str
     filters: _containers.RepeatedCompositeFieldContainer[_types_pb2.Tag]
     holds_events: bool
-    def __init__(self, criterion: _Optional[_Union[_types_pb2.Criterion, _Mapping]] = ..., indexes: _Optional[_Iterable[str]] = ..., description: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ..., holds_events: bool = ...) -> None: ...
+    def __init__(self, criterion: _Optional[_Union[_types_pb2.Criterion, _Mapping]] = ..., indexes: _Optional[_Iterable[str]] = ..., description: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ..., holds_events: _Optional[bool] = ...) -> None: ...
 
 class ReadState(_message.Message):
     __slots__ = ("node_id", "applied_index", "applied_event_id", "clock_ms", "leader_contact_ms", "head_position", "removed_to", "incarnation", "erased_id", "cluster_digest", "view_token")

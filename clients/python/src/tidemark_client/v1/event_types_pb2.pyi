@@ -23,7 +23,7 @@ class ListEventTypesRequest(_message.Message):
     consistency: _types_pb2.ReadConsistency
     fresh: bool
     with_scheduled: bool
-    def __init__(self, boundary: _Optional[str] = ..., from_token: _Optional[str] = ..., count: _Optional[int] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., fresh: bool = ..., with_scheduled: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., from_token: _Optional[str] = ..., count: _Optional[int] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., fresh: _Optional[bool] = ..., with_scheduled: _Optional[bool] = ...) -> None: ...
 
 class ListEventTypesResponse(_message.Message):
     __slots__ = ("types", "next_token", "complete", "counted_after", "counted_to", "events_counted", "events_stored", "events_unlisted", "read_state", "has_more_scheduled")
@@ -47,7 +47,7 @@ class ListEventTypesResponse(_message.Message):
     events_unlisted: int
     read_state: _event_store_pb2.ReadState
     has_more_scheduled: bool
-    def __init__(self, types: _Optional[_Iterable[_Union[EventTypeSummary, _Mapping]]] = ..., next_token: _Optional[str] = ..., complete: bool = ..., counted_after: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., counted_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., events_counted: _Optional[int] = ..., events_stored: _Optional[int] = ..., events_unlisted: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ..., has_more_scheduled: bool = ...) -> None: ...
+    def __init__(self, types: _Optional[_Iterable[_Union[EventTypeSummary, _Mapping]]] = ..., next_token: _Optional[str] = ..., complete: _Optional[bool] = ..., counted_after: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., counted_to: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., events_counted: _Optional[int] = ..., events_stored: _Optional[int] = ..., events_unlisted: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ..., has_more_scheduled: _Optional[bool] = ...) -> None: ...
 
 class EventTypeSummary(_message.Message):
     __slots__ = ("name", "events", "first_position", "last_position", "fields", "has_more_fields", "scheduled")
@@ -65,7 +65,7 @@ class EventTypeSummary(_message.Message):
     fields: _containers.RepeatedCompositeFieldContainer[FieldSummary]
     has_more_fields: bool
     scheduled: int
-    def __init__(self, name: _Optional[str] = ..., events: _Optional[int] = ..., first_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., fields: _Optional[_Iterable[_Union[FieldSummary, _Mapping]]] = ..., has_more_fields: bool = ..., scheduled: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., events: _Optional[int] = ..., first_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., fields: _Optional[_Iterable[_Union[FieldSummary, _Mapping]]] = ..., has_more_fields: _Optional[bool] = ..., scheduled: _Optional[int] = ...) -> None: ...
 
 class FieldSummary(_message.Message):
     __slots__ = ("name", "events", "strings", "numbers", "booleans", "nulls", "attributes")
@@ -95,7 +95,7 @@ class EventTypeSchema(_message.Message):
     schema: str
     number: int
     retired: bool
-    def __init__(self, event_type: _Optional[str] = ..., schema: _Optional[str] = ..., number: _Optional[int] = ..., retired: bool = ...) -> None: ...
+    def __init__(self, event_type: _Optional[str] = ..., schema: _Optional[str] = ..., number: _Optional[int] = ..., retired: _Optional[bool] = ...) -> None: ...
 
 class DeclareSchemasRequest(_message.Message):
     __slots__ = ("boundary", "schemas", "dry_run", "confirm")
@@ -107,7 +107,7 @@ class DeclareSchemasRequest(_message.Message):
     schemas: _containers.RepeatedCompositeFieldContainer[EventTypeSchema]
     dry_run: bool
     confirm: bool
-    def __init__(self, boundary: _Optional[str] = ..., schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ..., dry_run: bool = ..., confirm: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ..., dry_run: _Optional[bool] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class DeclareSchemasResponse(_message.Message):
     __slots__ = ("schemas", "mode", "warnings")
@@ -129,7 +129,7 @@ class DeclaredSchema(_message.Message):
     number: int
     is_new: bool
     retired: bool
-    def __init__(self, event_type: _Optional[str] = ..., number: _Optional[int] = ..., is_new: bool = ..., retired: bool = ...) -> None: ...
+    def __init__(self, event_type: _Optional[str] = ..., number: _Optional[int] = ..., is_new: _Optional[bool] = ..., retired: _Optional[bool] = ...) -> None: ...
 
 class RetireSchemaRequest(_message.Message):
     __slots__ = ("boundary", "event_type", "number", "undo", "withdraw")
@@ -143,7 +143,7 @@ class RetireSchemaRequest(_message.Message):
     number: int
     undo: bool
     withdraw: bool
-    def __init__(self, boundary: _Optional[str] = ..., event_type: _Optional[str] = ..., number: _Optional[int] = ..., undo: bool = ..., withdraw: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., event_type: _Optional[str] = ..., number: _Optional[int] = ..., undo: _Optional[bool] = ..., withdraw: _Optional[bool] = ...) -> None: ...
 
 class RetireSchemaResponse(_message.Message):
     __slots__ = ("accepted", "withdrawn")
@@ -169,7 +169,7 @@ class SetSchemaModeResponse(_message.Message):
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
     complete: bool
     progress: SchemaModeProgress
-    def __init__(self, complete: bool = ..., progress: _Optional[_Union[SchemaModeProgress, _Mapping]] = ...) -> None: ...
+    def __init__(self, complete: _Optional[bool] = ..., progress: _Optional[_Union[SchemaModeProgress, _Mapping]] = ...) -> None: ...
 
 class SchemaModeProgress(_message.Message):
     __slots__ = ("until_position", "previous_mode")
@@ -247,7 +247,7 @@ class CheckQueryResponse(_message.Message):
     complete: bool
     findings: _containers.RepeatedCompositeFieldContainer[QueryFinding]
     until_position: _types_pb2.Position
-    def __init__(self, complete: bool = ..., findings: _Optional[_Iterable[_Union[QueryFinding, _Mapping]]] = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
+    def __init__(self, complete: _Optional[bool] = ..., findings: _Optional[_Iterable[_Union[QueryFinding, _Mapping]]] = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ...) -> None: ...
 
 class QueryFinding(_message.Message):
     __slots__ = ("event_type", "field", "json_type", "events", "message")

@@ -60,7 +60,7 @@ class CreateGroupRequest(_message.Message):
     definition: GroupDefinition
     after_position: _types_pb2.Position
     confirm: bool
-    def __init__(self, boundary: _Optional[str] = ..., definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class CreateGroupResponse(_message.Message):
     __slots__ = ("group", "removes", "warning")
@@ -124,7 +124,7 @@ class ChangeGroupQueryRequest(_message.Message):
     name: str
     query: _types_pb2.Query
     confirm: bool
-    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., confirm: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class ChangeGroupQueryResponse(_message.Message):
     __slots__ = ("group", "dropped", "passed", "is_exact", "warning")
@@ -138,7 +138,7 @@ class ChangeGroupQueryResponse(_message.Message):
     passed: int
     is_exact: bool
     warning: str
-    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., dropped: _Optional[int] = ..., passed: _Optional[int] = ..., is_exact: bool = ..., warning: _Optional[str] = ...) -> None: ...
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., dropped: _Optional[int] = ..., passed: _Optional[int] = ..., is_exact: _Optional[bool] = ..., warning: _Optional[str] = ...) -> None: ...
 
 class SkipBacklogRequest(_message.Message):
     __slots__ = ("boundary", "name", "until_position", "confirm")
@@ -150,7 +150,7 @@ class SkipBacklogRequest(_message.Message):
     name: str
     until_position: _types_pb2.Position
     confirm: bool
-    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class SkipBacklogResponse(_message.Message):
     __slots__ = ("group", "skipped", "is_exact", "until_position", "removes")
@@ -164,7 +164,7 @@ class SkipBacklogResponse(_message.Message):
     is_exact: bool
     until_position: _types_pb2.Position
     removes: _boundaries_pb2.RetentionPreview
-    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., skipped: _Optional[int] = ..., is_exact: bool = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ...) -> None: ...
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., skipped: _Optional[int] = ..., is_exact: _Optional[bool] = ..., until_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ...) -> None: ...
 
 class DeleteGroupRequest(_message.Message):
     __slots__ = ("boundary", "name", "confirm")
@@ -174,7 +174,7 @@ class DeleteGroupRequest(_message.Message):
     boundary: str
     name: str
     confirm: bool
-    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., confirm: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class DeleteGroupResponse(_message.Message):
     __slots__ = ("removes",)
@@ -258,7 +258,7 @@ class Group(_message.Message):
     backlog_is_exact: bool
     boundary: str
     deliveries_per_minute: int
-    def __init__(self, definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., epoch: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., floor: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., backlog: _Optional[int] = ..., in_flight: _Optional[int] = ..., retrying: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_unsettled_ms: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[Consumer, _Mapping]]] = ..., incarnation: _Optional[int] = ..., backlog_is_exact: bool = ..., boundary: _Optional[str] = ..., deliveries_per_minute: _Optional[int] = ...) -> None: ...
+    def __init__(self, definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., epoch: _Optional[int] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., floor: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., backlog: _Optional[int] = ..., in_flight: _Optional[int] = ..., retrying: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_unsettled_ms: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., consumers: _Optional[_Iterable[_Union[Consumer, _Mapping]]] = ..., incarnation: _Optional[int] = ..., backlog_is_exact: _Optional[bool] = ..., boundary: _Optional[str] = ..., deliveries_per_minute: _Optional[int] = ...) -> None: ...
 
 class Consumer(_message.Message):
     __slots__ = ("name", "node_id", "in_flight", "difference")
@@ -340,7 +340,7 @@ class PurgeParkedRequest(_message.Message):
     first: _types_pb2.Position
     last: _types_pb2.Position
     confirm: bool
-    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., first: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., first: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., last: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class PurgeParkedResponse(_message.Message):
     __slots__ = ("purged", "removes")
@@ -380,7 +380,7 @@ class ConsumeOpen(_message.Message):
     change_query: bool
     worker_id: bytes
     must_exist: bool
-    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., consumer_name: _Optional[str] = ..., credit: _Optional[int] = ..., create: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., change_query: bool = ..., worker_id: _Optional[bytes] = ..., must_exist: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., group: _Optional[str] = ..., consumer_name: _Optional[str] = ..., credit: _Optional[int] = ..., create: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., change_query: _Optional[bool] = ..., worker_id: _Optional[bytes] = ..., must_exist: _Optional[bool] = ...) -> None: ...
 
 class SettleRequest(_message.Message):
     __slots__ = ("request_id", "deliveries", "ack", "nack", "extend", "park", "release")
@@ -422,7 +422,7 @@ class Nack(_message.Message):
     reason: str
     backs_off: bool
     keeps_attempt: bool
-    def __init__(self, delay_ms: _Optional[int] = ..., reason: _Optional[str] = ..., backs_off: bool = ..., keeps_attempt: bool = ...) -> None: ...
+    def __init__(self, delay_ms: _Optional[int] = ..., reason: _Optional[str] = ..., backs_off: _Optional[bool] = ..., keeps_attempt: _Optional[bool] = ...) -> None: ...
 
 class Extend(_message.Message):
     __slots__ = ()
@@ -476,7 +476,7 @@ class Delivery(_message.Message):
     delivery_tag: bytes
     attempt: int
     is_carried_over: bool
-    def __init__(self, event: _Optional[_Union[_event_store_pb2.Event, _Mapping]] = ..., delivery_tag: _Optional[bytes] = ..., attempt: _Optional[int] = ..., is_carried_over: bool = ...) -> None: ...
+    def __init__(self, event: _Optional[_Union[_event_store_pb2.Event, _Mapping]] = ..., delivery_tag: _Optional[bytes] = ..., attempt: _Optional[int] = ..., is_carried_over: _Optional[bool] = ...) -> None: ...
 
 class SettleResponse(_message.Message):
     __slots__ = ("request_id", "results")

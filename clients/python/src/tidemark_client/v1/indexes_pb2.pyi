@@ -66,7 +66,7 @@ class IndexDefinition(_message.Message):
     condition_combinator: ConditionCombinator
     where: _types_pb2.Query
     holds_events: bool
-    def __init__(self, name: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[IndexField, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ..., condition_combinator: _Optional[_Union[ConditionCombinator, str]] = ..., where: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., holds_events: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[IndexField, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[_types_pb2.Tag, _Mapping]]] = ..., condition_combinator: _Optional[_Union[ConditionCombinator, str]] = ..., where: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., holds_events: _Optional[bool] = ...) -> None: ...
 
 class Index(_message.Message):
     __slots__ = ("definition", "built_in", "created_at", "state", "events_scanned", "percent")
@@ -82,7 +82,7 @@ class Index(_message.Message):
     state: IndexState
     events_scanned: int
     percent: int
-    def __init__(self, definition: _Optional[_Union[IndexDefinition, _Mapping]] = ..., built_in: bool = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., state: _Optional[_Union[IndexState, str]] = ..., events_scanned: _Optional[int] = ..., percent: _Optional[int] = ...) -> None: ...
+    def __init__(self, definition: _Optional[_Union[IndexDefinition, _Mapping]] = ..., built_in: _Optional[bool] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., state: _Optional[_Union[IndexState, str]] = ..., events_scanned: _Optional[int] = ..., percent: _Optional[int] = ...) -> None: ...
 
 class CreateIndexRequest(_message.Message):
     __slots__ = ("boundary", "definition")
@@ -134,7 +134,7 @@ class ListIndexesRequest(_message.Message):
     include_built_in: bool
     from_name: str
     count: int
-    def __init__(self, boundary: _Optional[str] = ..., include_built_in: bool = ..., from_name: _Optional[str] = ..., count: _Optional[int] = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., include_built_in: _Optional[bool] = ..., from_name: _Optional[str] = ..., count: _Optional[int] = ...) -> None: ...
 
 class ListIndexesResponse(_message.Message):
     __slots__ = ("indexes", "next_name")

@@ -40,7 +40,7 @@ class ListScheduledResponse(_message.Message):
     read_state: _event_store_pb2.ReadState
     last_position: _types_pb2.Position
     is_filtered: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., scheduled: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., is_filtered: bool = ...) -> None: ...
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ..., next_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., scheduled: _Optional[int] = ..., read_state: _Optional[_Union[_event_store_pb2.ReadState, _Mapping]] = ..., last_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., is_filtered: _Optional[bool] = ...) -> None: ...
 
 class CancelScheduledRequest(_message.Message):
     __slots__ = ("boundary", "position", "handle")

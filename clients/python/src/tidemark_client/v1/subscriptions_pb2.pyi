@@ -30,7 +30,7 @@ class CatchUpSubscribeToEventsRequest(_message.Message):
     resume: bool
     heartbeat_ms: int
     reports_position: bool
-    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., subscriber_name: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., resume: bool = ..., heartbeat_ms: _Optional[int] = ..., reports_position: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., subscriber_name: _Optional[str] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., resume: _Optional[bool] = ..., heartbeat_ms: _Optional[int] = ..., reports_position: _Optional[bool] = ...) -> None: ...
 
 class CatchUpSubscribeToEventsResponse(_message.Message):
     __slots__ = ("started", "events", "caught_up", "heartbeat")
@@ -62,7 +62,7 @@ class EventBatch(_message.Message):
     HAS_MORE_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_store_pb2.Event]
     has_more: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ..., has_more: bool = ...) -> None: ...
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_store_pb2.Event, _Mapping]]] = ..., has_more: _Optional[bool] = ...) -> None: ...
 
 class CaughtUp(_message.Message):
     __slots__ = ("position", "clock_ms")
@@ -92,7 +92,7 @@ class CommitPositionRequest(_message.Message):
     rewind: bool
     failure: SubscriberFailure
     has_recovered: bool
-    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., rewind: bool = ..., failure: _Optional[_Union[SubscriberFailure, _Mapping]] = ..., has_recovered: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., rewind: _Optional[bool] = ..., failure: _Optional[_Union[SubscriberFailure, _Mapping]] = ..., has_recovered: _Optional[bool] = ...) -> None: ...
 
 class SubscriberFailure(_message.Message):
     __slots__ = ("message", "position", "failed_at")
@@ -122,7 +122,7 @@ class DeletePositionRequest(_message.Message):
     relay: bool
     source: str
     confirm: bool
-    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., relay: bool = ..., source: _Optional[str] = ..., confirm: bool = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., relay: _Optional[bool] = ..., source: _Optional[str] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class DeletePositionResponse(_message.Message):
     __slots__ = ("removes",)
@@ -208,4 +208,4 @@ class Subscription(_message.Message):
     id: int
     lag_is_exact: bool
     failure: SubscriberFailure
-    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., node_id: _Optional[int] = ..., started_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., epoch: _Optional[int] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., events_sent: _Optional[int] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., id: _Optional[int] = ..., lag_is_exact: bool = ..., failure: _Optional[_Union[SubscriberFailure, _Mapping]] = ...) -> None: ...
+    def __init__(self, boundary: _Optional[str] = ..., subscriber_name: _Optional[str] = ..., node_id: _Optional[int] = ..., started_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., epoch: _Optional[int] = ..., position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., committed_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_ms: _Optional[int] = ..., events_sent: _Optional[int] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., id: _Optional[int] = ..., lag_is_exact: _Optional[bool] = ..., failure: _Optional[_Union[SubscriberFailure, _Mapping]] = ...) -> None: ...

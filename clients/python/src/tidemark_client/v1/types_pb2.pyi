@@ -267,7 +267,7 @@ class ContextConflict(_message.Message):
     expected: Position
     actual: Position
     removed: bool
-    def __init__(self, observation_index: _Optional[int] = ..., expected: _Optional[_Union[Position, _Mapping]] = ..., actual: _Optional[_Union[Position, _Mapping]] = ..., removed: bool = ...) -> None: ...
+    def __init__(self, observation_index: _Optional[int] = ..., expected: _Optional[_Union[Position, _Mapping]] = ..., actual: _Optional[_Union[Position, _Mapping]] = ..., removed: _Optional[bool] = ...) -> None: ...
 
 class HistoryRemoved(_message.Message):
     __slots__ = ("removed_to",)
