@@ -3,7 +3,7 @@
 // The target is a file of SQLite, or a `postgresql://` URL.
 
 import { createInterface } from "node:readline";
-import { DatabaseSync } from "@photostructure/sqlite";
+import { DatabaseSync } from "node:sqlite";
 import pg from "pg";
 import { Client, combine, defineEvents, fromEnvironment, Projection, type Store, sqliteStore } from "tidemark-client";
 import { PostgresStore } from "tidemark-client/postgres";

@@ -128,7 +128,7 @@ export class ProjectionRun<E extends { data: object }, Db> {
     const { options, signal, target } = this;
     const saves = new WholeSaves();
     let reported: { position: Position; isWell: boolean; nextAt: number } | undefined;
-    for (let isLive = false; ; ) {
+    for (let isLive = false; ;) {
       const arrived = await subscription.batch(IDLE_MS);
       if (!arrived) continue;
       if (!["", log.incarnation].includes(arrived.incarnation) || !isSameCluster(arrived.cluster, log.cluster))

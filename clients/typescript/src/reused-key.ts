@@ -31,7 +31,7 @@ export async function warnOfOtherCondition(
 /** None at all if an erasure has changed them. */
 async function firstCriteria(attempts: Attempts, boundary: string, writeId: string): Promise<v1.Criterion[]> {
   const criteria: v1.Criterion[] = [];
-  for (let fromIndex = 0; ; ) {
+  for (let fromIndex = 0; ;) {
     const page = await attempts.unary(v1.EventStore.method.getWriteContext, {
       boundary,
       writeId,

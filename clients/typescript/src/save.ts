@@ -155,10 +155,7 @@ export class Saver {
   }
 
   private async waitForRoom(deadline: number, signal?: AbortSignal): Promise<void> {
-    let admit = (_: true) => {};
-    const admitted = new Promise<true>((resolve) => {
-      admit = resolve;
-    });
+    const { promise: admitted, resolve: admit } = Promise.withResolvers<true>();
     this.waiting.add(admit);
     try {
       if (!(await within(admitted, deadline - now(), signal))) throw new UnavailableError(undefined, FULL);

@@ -30,10 +30,7 @@ export class Turns {
   async join(keys: string[], deadline: number, signal?: AbortSignal): Promise<Turn | undefined> {
     const queue = keys.map((key) => this.queues.get(key)).find((found) => found !== undefined);
     if (!queue) return undefined;
-    let admit = (_: Turn | undefined) => {};
-    const admitted = new Promise<Turn | undefined>((resolve) => {
-      admit = resolve;
-    });
+    const { promise: admitted, resolve: admit } = Promise.withResolvers<Turn | undefined>();
     queue.waiting.add(admit);
     const removeListener = onAbort(this.closed, () => admit(undefined));
     let turn: Turn | undefined;

@@ -135,7 +135,7 @@ test("waits that are given up again and again lose no event", async (t) => {
   const saves = Promise.all(numbered(200).map((event) => client.save(boundary, event)));
   const board = client.subscribe(boundary, { after: START });
   const received = [];
-  for (const giveUp = Date.now() + 30_000; received.length < 200 && Date.now() < giveUp; ) {
+  for (const giveUp = Date.now() + 30_000; received.length < 200 && Date.now() < giveUp;) {
     const impatient = new AbortController();
     setImmediate(() => impatient.abort("later"));
     const item = await board.receive({ signal: impatient.signal }).catch((error) => assert.equal(error, "later"));

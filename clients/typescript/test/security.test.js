@@ -55,7 +55,7 @@ test("saves go on while their token is replaced and revoked", async (t) => {
   await client.save("shop", PAID);
   writeFileSync(path("replaced.token"), content("anna.token"));
   await admin.call(v1.Access.method.revokeToken, { id: token.id });
-  for (const end = Date.now() + 1500; Date.now() < end; ) await client.save("shop", PAID);
+  for (const end = Date.now() + 1500; Date.now() < end;) await client.save("shop", PAID);
 });
 
 test("a certificate must name the IP address that the client has dialled", async (t) => {

@@ -9,7 +9,7 @@ import { beforeEach, test } from "node:test";
 import { promisify } from "node:util";
 import { context, createTraceState, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 import * as tm from "tidemark-client";
 import { z } from "zod";
 import { LOST, mockNode } from "./mock-node.js";
@@ -20,7 +20,7 @@ const FAILED = { code: SpanStatusCode.ERROR };
 const FINE = { code: SpanStatusCode.UNSET };
 
 const exporter = new InMemorySpanExporter();
-trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }));
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }));
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
 beforeEach(() => exporter.reset());
 
@@ -158,7 +158,7 @@ for (const hasApi of [false, true]) {
       await withProcessSpan(events, () => client.save("${boundary}", { type: "Sent", data: {} }));`;
     writeFileSync(join(cwd, "program.mts"), program);
     const run = (...words) => promisify(execFile)(process.execPath, words, { cwd });
-    const tsc = ["node_modules/typescript/bin/tsc", "--strict", "--target", "es2022", "--module", "nodenext"];
+    const tsc = ["node_modules/@typescript/native/bin/tsc", "--strict", "--target", "es2025", "--module", "nodenext"];
     await run(...tsc, "--types", "node", ...(hasApi ? ["--noCheck"] : []), "program.mts");
     await run("program.mjs");
     assert.deepEqual(

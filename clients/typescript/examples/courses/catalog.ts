@@ -1,4 +1,4 @@
-import { DatabaseSync } from "@photostructure/sqlite";
+import { DatabaseSync } from "node:sqlite";
 import { Client, fromEnvironment, Projection, sqliteStore } from "tidemark-client";
 import { events } from "./courses.js";
 
