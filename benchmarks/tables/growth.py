@@ -78,7 +78,7 @@ class Node:
             f"{self.memory_mib[-1]:.0f} MiB, {self.bytes_per_event:.0f} B/event, start {self.start_seconds[-1]:.1f} s"
         )
 
-    def line(self, first: "Node", runs: Runs) -> list[str]:
+    def line(self, first: Node, runs: Runs) -> list[str]:
         rates = []
         for work in WORKS:
             cell, base = (self.events, self.boundaries, work), (first.events, first.boundaries, work)

@@ -28,7 +28,7 @@ done < <(
 )
 
 status=0
-"$tools/ruff" check --isolated --no-cache --target-version py311 --quiet "${python[@]}" || status=1
+"$tools/ruff" check --isolated --no-cache --target-version py315 --quiet "${python[@]}" || status=1
 "$tools/mypy" --strict --scripts-are-modules --no-error-summary --cache-dir "$tools/../cache" "${python[@]}" || status=1
 shellcheck -S warning "${shell[@]}" || status=1
 echo "checked ${#python[@]} Python scripts and ${#shell[@]} shell scripts"

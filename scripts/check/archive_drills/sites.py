@@ -88,20 +88,20 @@ class Drill:
     def check_no_secret(self, text: str, source: object) -> None:
         assert not any(secret in text for secret in self.secrets), f"{source} reveals a secret"
 
-    def site(self, name: str, size: int = 1, settings: Settings | None = None) -> "Site":
+    def site(self, name: str, size: int = 1, settings: Settings | None = None) -> Site:
         return self.at_end.enter_context(Site(self, name, size, {**self.settings, **(settings or {})}))
 
-    def primary(self, size: int = 1, settings: Settings | None = None) -> "Site":
+    def primary(self, size: int = 1, settings: Settings | None = None) -> Site:
         """A running cluster with the boundary `payments`."""
         site = self.site("primary", size, settings).start()
         site.run("boundary", "create", "payments")
         site.run("index", "create", "payments", "by_key", "--field=key")
         return site
 
-    def standby(self, name: str, size: int = 1, settings: Settings | None = None) -> "Site":
+    def standby(self, name: str, size: int = 1, settings: Settings | None = None) -> Site:
         return self.site(name, size, {"cluster.standby": True, **(settings or {})}).start()
 
-    def restored(self, name: str, *flags: str) -> "Site":
+    def restored(self, name: str, *flags: str) -> Site:
         site = self.site(name, 1, {"engine": self.other_engine})
         site.restore(*flags)
         return site.start()
@@ -222,7 +222,7 @@ class Site(Nodes):
     def wait_for_quorum(self) -> None:
         until(f"{self.name} has a quorum", lambda: self.probe("/readyz?quorum") == {200})
 
-    def catch_up(self, primary: "Site") -> None:
+    def catch_up(self, primary: Site) -> None:
         applied = max(int(member.get("appliedIndex", 0)) for member in primary.info()["members"])
         primary.flush()
         until(f"{self.name} catches up", lambda: all(at >= applied for at in self.metrics("standby_applied_index")))

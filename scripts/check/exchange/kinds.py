@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from datetime import date
 from decimal import Context, Decimal
 from random import Random
-from typing import Any, TypeAlias
+from typing import Any
 
-Value: TypeAlias = Any
+type Value = Any
 
 ALL = ("go", "java", "pydantic", "python", "rust", "typescript")
 MICROSECOND = 1_000

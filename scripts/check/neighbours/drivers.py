@@ -28,7 +28,7 @@ Json = dict[str, Any]
 class Call:
     """A handler that runs."""
 
-    driver: "Driver"
+    driver: Driver
     number: int
     data: Json
     began: float

@@ -20,7 +20,7 @@ class Server:
     directory: Path
     port: str
 
-    def start(self, other: "Server") -> None:
+    def start(self, other: Server) -> None:
         """As a standby it follows `other`."""
         settings = f"-c fsync=off -c wal_keep_size=256MB -c primary_conninfo={url_of(other.port)}"
         control(self.directory, "start", f"--options=-h 127.0.0.1 -p {self.port} -k '' {settings}")

@@ -7,9 +7,6 @@ import threading
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TypeVar
-
-T = TypeVar("T")
 
 # With this value of SO_LINGER, closing a socket sends a reset.
 NO_LINGER = struct.pack("ii", 1, 0)
@@ -49,7 +46,7 @@ class Proxy:
         self._thread.join()
         self._loop.close()
 
-    def _run(self, work: Coroutine[None, None, T]) -> T:
+    def _run[T](self, work: Coroutine[None, None, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 
     async def _listen(self, index: int) -> asyncio.Server:
