@@ -40,6 +40,11 @@ fn a_read_takes_one_round_trip_at_every_member() {
     assert!(means.iter().all(|mean| (1.0..1.2).contains(mean)), "{means:?}");
 }
 
+#[test]
+fn a_read_does_not_join_a_round_that_began_before_it() {
+    assert_eq!(stale_barriers(0).unwrap(), 0);
+}
+
 #[cfg(feature = "seeded-faults")]
 #[test]
 fn each_broken_rule_is_found() {
@@ -53,4 +58,5 @@ fn each_broken_rule_is_found() {
     shows(LeaseStaysCancelled, |seed| elections_with_one_refused(seed).unwrap() > 0);
     shows(AnyVoteConfirms, |seed| deposed_leader_confirms(3, seed).unwrap());
     shows(AskerIsQuorum, |seed| deposed_leader_confirms(5, seed).unwrap());
+    shows(ReadJoinsRunningRound, |seed| stale_barriers(seed).unwrap() > 0);
 }

@@ -95,11 +95,6 @@ fn a_conflict_without_a_barrier_comes_from_a_state_that_is_too_old() {
 }
 
 #[test]
-fn a_read_that_joins_a_running_round_is_stale() {
-    caught(23, &["read-joins-running-round"], &["linearizable_reads", "latest_linearizable"]);
-}
-
-#[test]
 fn a_revoked_duty_that_nothing_fences_has_two_holders() {
     caught(17, &["revokes-every-lease"], &["one_holder"]);
 }

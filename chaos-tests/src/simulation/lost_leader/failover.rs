@@ -21,6 +21,10 @@ use crate::simulation::{
 const SECOND: Duration = Duration::from_secs(1);
 const ROUND_TRIP: Duration = Duration::from_millis(40);
 
+fn distant() -> Quality {
+    Quality { delay_min: ROUND_TRIP / 2, delay_max: ROUND_TRIP / 2, ..Quality::GOOD }
+}
+
 fn raft(cluster: &Cluster, node: u64) -> Handle {
     cluster.nodes[&node].running().expect("the node is up").raft
 }
@@ -111,11 +115,7 @@ pub fn deposed_leader_confirms(nodes: u64, seed: u64) -> Result<bool, Failure> {
 pub fn round_trips_per_read(seed: u64) -> Result<[f64; 2], Failure> {
     in_simulated_time(seed, async move {
         let (cluster, leader) = begin(seed).await?;
-        cluster.network.set_quality(Quality {
-            delay_min: ROUND_TRIP / 2,
-            delay_max: ROUND_TRIP / 2,
-            ..Quality::GOOD
-        });
+        cluster.network.set_quality(distant());
         let mean = async |node| {
             let raft = &raft(&cluster, node);
             let reads = join_all((0..100).map(|number| async move {
@@ -127,6 +127,32 @@ pub fn round_trips_per_read(seed: u64) -> Result<[f64; 2], Failure> {
             reads.await.into_iter().sum::<Duration>().div_duration_f64(100 * ROUND_TRIP)
         };
         Ok([mean(leader).await, mean(others(&cluster, leader)[0]).await])
+    })
+}
+
+/// How many of 200 overlapping barriers leave a follower behind what the leader had applied when they began.
+pub fn stale_barriers(seed: u64) -> Result<usize, Failure> {
+    in_simulated_time(seed, async move {
+        let (cluster, leader) = begin(seed).await?;
+        cluster.network.set_quality(distant());
+        let follower = others(&cluster, leader)[0];
+        let applied = |node| raft(&cluster, node).progress().borrow().last_event_id;
+        let is_stale = async |number: u32| {
+            sleep(ROUND_TRIP * number / 8).await;
+            let acknowledged = applied(leader);
+            let deadline = Instant::now() + SECOND;
+            raft(&cluster, follower).read_barrier(deadline).await.expect("the cluster is healthy");
+            applied(follower) < acknowledged
+        };
+        let appends = async {
+            for _ in 0..25 {
+                append(&cluster, leader).await?;
+            }
+            Ok::<(), Failure>(())
+        };
+        let (appended, barriers) = tokio::join!(appends, join_all((0..200).map(is_stale)));
+        appended?;
+        Ok(barriers.into_iter().filter(|is_stale| *is_stale).count())
     })
 }
 
