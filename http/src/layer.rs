@@ -172,12 +172,28 @@ where
             .compress_when(SizeAbove::new(COMPRESS_ABOVE_BYTES + 1).and(is_whole));
         let http = ServiceBuilder::new()
             .layer(self.cors())
-            .map_response(|response: Response<_>| response.map(Body::new))
+            .map_response(|response: Response<_>| restore_status(response.map(Body::new)))
             .layer(compression)
+            .map_response(remember_status)
             .service(answer);
         let (http, console) = (Handler::new(http), self.console.clone());
         Service { grpc, others: Arc::new(Others { http, console, guard: Arc::clone(&self.guard) }) }
     }
+}
+
+fn remember_status(mut response: Response<Body>) -> Response<Body> {
+    let status = response.status();
+    response.extensions_mut().insert(status);
+    response
+}
+
+/// Compression sets the status 406 if the caller accepts no encoding of ours. By then the call has taken effect, so it must not
+/// look refused.
+fn restore_status(mut response: Response<Body>) -> Response<Body> {
+    if let Some(status) = response.extensions_mut().remove() {
+        *response.status_mut() = status;
+    }
+    response
 }
 
 fn is_for_console(path: &str) -> bool {

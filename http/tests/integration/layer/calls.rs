@@ -86,6 +86,14 @@ async fn a_request_that_is_no_call_is_told_what_one_looks_like() {
 }
 
 #[tokio::test]
+async fn a_call_that_accepts_no_encoding_gets_its_own_status() {
+    for accepted in ["identity;q=0", "br, *;q=0"] {
+        let answer = Echo::default().ask(post(PING, &[("accept-encoding", accepted)], whole("{}"))).await;
+        assert_eq!((answer.status.as_u16(), answer.json()), (200, json!({})), "{accepted}");
+    }
+}
+
+#[tokio::test]
 async fn requests_may_be_packed_and_large_answers_are() {
     let (echo, headers) = (Echo::default(), [("content-encoding", "gzip"), ("accept-encoding", "br, gzip")]);
     let small = echo.ask(post(PING, &headers, whole(gzip("{}")))).await;
