@@ -188,10 +188,23 @@ ordered! {
     u64 => |number: u64| number.to_string(),
     u128 => |number: u128| number.to_string(),
     usize => |number: usize| number.to_string(),
-    // The shortest text that reads back as the same float, with an exponent if that is shorter, is what JSON holds
-    // when it is written from the same float.
-    f32 => |number: f32| format!("{number:?}"); f32::is_finite,
-    f64 => |number: f64| format!("{number:?}"); f64::is_finite,
+    f32 => stored_float; f32::is_finite,
+    f64 => stored_float; f64::is_finite,
+}
+
+/// The digits that an event has for this float. A node compares digits, and where two texts are equally near, Rust's own
+/// formatting chooses the other one.
+fn stored_float(number: impl serde::Serialize + std::fmt::Debug) -> String {
+    let own = format!("{number:?}");
+    let stored = serde_json::to_string(&number).ok().filter(|text| text != "null");
+    // Otherwise the spelling stays that of earlier releases, because a repeated save must be the same request.
+    stored.filter(|stored| last_digit(stored) != last_digit(&own)).unwrap_or(own)
+}
+
+/// The last significant digit of a number.
+fn last_digit(number: &str) -> Option<char> {
+    let (mantissa, _exponent) = number.split_once('e').unwrap_or((number, ""));
+    mantissa.chars().rfind(|digit| ('1'..='9').contains(digit))
 }
 
 /// Tags that one event must all match.
@@ -364,6 +377,9 @@ mod tests {
             (Value::from(0.1_f32), "0.1"),
             (Value::from(-0.0), "-0.0"),
             (Value::from(1e300), "1e300"),
+            (Value::from(5e-5), "5e-5"),
+            (Value::from(1.0 + 1.0 / 131_072.0_f64), "1.0000076293945312"),
+            (Value::from(1.0 + 1.0 / 256.0_f32), "1.0039062"),
             (Value::from(5e-324), "5e-324"),
             (Value::from(9_007_199_254_740_993.0_f64), "9007199254740992.0"),
         ];
