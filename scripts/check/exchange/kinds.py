@@ -69,6 +69,10 @@ def integers(name: str, low: int, high: int, unbounded_in: tuple[str, ...], null
     return Kind(name, list(map(str, edges)), lambda random: str(random.randint(low, high)), takes, nullable_in, Decimal)
 
 
+# The last one lies halfway between two texts of 17 digits, which both read back as it.
+EDGE_FLOATS = [0.1 + 0.2, -0.0, 100.0, 1e-7, 2.0**53 + 2, 1e16, 1e21, 2e23, 5e-324, 1.7976931348623157e308, 1 + 2**-17]
+
+
 def any_float(random: Random) -> str:
     [from_bits] = struct.unpack("d", random.randbytes(8))
     numbers = [from_bits, random.random() * 10 ** random.randint(-9, 25), random.randint(1, 999) / 100 * 1.19]
@@ -170,7 +174,7 @@ KINDS = [
     integers("uint64", 0, 2**64 - 1, (*PYTHON, "typescript", "java"), ("java",)),
     Kind(
         "float",
-        list(map(repr, [0.1 + 0.2, -0.0, 100.0, 1e-7, 2.0**53 + 2, 1e16, 1e21, 2e23, 5e-324, 1.7976931348623157e308])),
+        list(map(repr, EDGE_FLOATS)),
         any_float,
         nullable_in=(),
         meaning=float,

@@ -123,7 +123,7 @@ record Comparison(
 
   private static List<JsonNode> formsOf(FieldPath path, Object value) {
     return path.isUntyped()
-        ? List.of(Operands.plain(path.leaf().mapper, value))
+        ? Operands.plainEqualTo(path.leaf().mapper, value)
         : Operands.equalTo(path.leaf(), Operands.typed(path.leaf(), value));
   }
 

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.DecimalNode;
 import com.fasterxml.jackson.databind.node.TextNode;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
@@ -52,6 +53,9 @@ final class Operands {
           "no event can match, because this value is not read back from its stored form " + stored);
     }
     var forms = new ArrayList<>(List.of(stored));
+    formerDouble(value, stored)
+        .filter(former -> property.decode(former).equals(back))
+        .ifPresent(forms::add);
     if (value instanceof Enum<?> constant) {
       if (property.decode(new TextNode("no such constant")).equals(back)) {
         throw new IllegalArgumentException(
@@ -63,6 +67,23 @@ final class Operands {
           .forEach(forms::add);
     }
     return forms;
+  }
+
+  /** The same for a field whose class does not say what it holds. */
+  static List<JsonNode> plainEqualTo(ObjectMapper mapper, Object value) {
+    JsonNode stored = plain(mapper, value);
+    return Stream.concat(Stream.of(stored), formerDouble(value, stored).stream()).toList();
+  }
+
+  /** The digits that earlier releases have stored for a double, if they are other ones. */
+  private static Optional<JsonNode> formerDouble(Object value, JsonNode stored) {
+    if (!(innerOf(value) instanceof Double number) || !stored.isNumber()) {
+      return Optional.empty();
+    }
+    boolean isStoredAsItIs = decimalOf(number).compareTo(stored.decimalValue()) == 0;
+    var former = new BigDecimal(Values.formerDecimal(number));
+    boolean differs = former.compareTo(stored.decimalValue()) != 0;
+    return isStoredAsItIs && differs ? Optional.of(new DecimalNode(former)) : Optional.empty();
   }
 
   /** For {@code gt}, {@code gte}, {@code lt} and {@code lte}. */

@@ -2,6 +2,7 @@ package tidemark.client;
 
 import java.math.BigDecimal;
 import java.math.MathContext;
+import java.math.RoundingMode;
 import java.time.DateTimeException;
 import java.time.Instant;
 import java.time.LocalDate;
@@ -72,17 +73,26 @@ final class Values {
   }
 
   /**
-   * The fewest digits that give the same double. {@code Double.toString} writes two where one is
-   * enough, as in 4.9E-324, and rounds a tie to an even digit.
+   * The fewest digits that give the same double. Of two that are equally near, all clients choose
+   * the even one. {@code Double.toString} writes two digits where one is enough, as in 4.9E-324.
    */
   static String decimal(double value) {
+    return decimal(value, RoundingMode.HALF_EVEN);
+  }
+
+  /** With a tie rounded up, as earlier releases of this client have stored it. */
+  static String formerDecimal(double value) {
+    return decimal(value, RoundingMode.HALF_UP);
+  }
+
+  private static String decimal(double value, RoundingMode ties) {
     if (!Double.isFinite(value)) {
       throw new IllegalArgumentException("JSON has no " + value + ": give a finite number");
     }
     BigDecimal digits = BigDecimal.valueOf(value).stripTrailingZeros();
     var exact = new BigDecimal(value);
     for (int precision = digits.precision(); precision > 0; precision--) {
-      BigDecimal rounded = exact.round(new MathContext(precision)).stripTrailingZeros();
+      BigDecimal rounded = exact.round(new MathContext(precision, ties)).stripTrailingZeros();
       if (rounded.doubleValue() != value) {
         break;
       }

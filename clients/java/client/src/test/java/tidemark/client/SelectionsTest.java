@@ -186,6 +186,25 @@ class SelectionsTest extends Support {
   }
 
   @Test
+  void aDoubleIsFoundInBothSpellingsOfATie() {
+    record Weighed(double kilos) {}
+    double tie = 1 + 0x1p-17;
+    String boundary = newBoundary(client);
+    for (String kilos : List.of("1.0000076293945312", "1.0000076293945313", "1.0000076293945315")) {
+      client.save(boundary, NewEvent.json("Weighed", "{\"kilos\":" + kilos + "}"));
+    }
+    List<Event> stored = client.read(boundary).toList();
+    Selection<Weighed> equal = all(Weighed.class).where("kilos", tie);
+    Selection<Weighed> other = all(Weighed.class).compare("kilos", kilos -> kilos.ne(tie));
+    assertEquals(stored.subList(0, 2), client.read(boundary, equal).toList());
+    assertEquals(stored.subList(2, 3), client.read(boundary, other).toList());
+
+    record Measured(Map<String, Object> values) {}
+    String untyped = all(Measured.class).where("values.kilos", tie).toString();
+    assertTrue(untyped.contains("945312") && untyped.contains("945313"), untyped);
+  }
+
+  @Test
   void theFieldsThatASerializerCopiesCanBeCompared() {
     Selection<Charged> charged = all(Charged.class);
     assertTags("price.cents gt \"5\"", charged.compare("price.cents", cents -> cents.gt(5)));

@@ -57,6 +57,13 @@ class ValuesTest extends Support {
   }
 
   @Test
+  void aTieEndsInAnEvenDigitAsInTheOtherClients() {
+    assertEquals("1.0000076293945312", Values.text("", 1 + 0x1p-17));
+    assertEquals("1.0000228881835938", Values.text("", 1 + 0x3p-17));
+    assertEquals("1.0039062", Values.text("", 1 + 0x1p-8f));
+  }
+
+  @Test
   void aComparisonThatWouldGuardNothingIsRefused() {
     for (Object value : Arrays.asList(null, Double.NaN, Optional.of(1), List.of(1), new Object())) {
       assertInvalid("cannot compare seat with " + value, () -> tag("seat").eq(value));
