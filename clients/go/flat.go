@@ -45,7 +45,7 @@ func decodeFlat(t reflect.Type, data []byte) any {
 func isDeep(text string) bool { return strings.Count(text, "[")+strings.Count(text, "{") > 1000 }
 
 func (s *shape) isFlat() bool {
-	return s.kind == structShape && !s.hasOtherKeys && len(s.fields) <= 64 && !slices.ContainsFunc(s.fields, func(field shapeField) bool {
+	return s.kind == structShape && s.catchAll == "" && len(s.fields) <= 64 && !slices.ContainsFunc(s.fields, func(field shapeField) bool {
 		leaf := field.shape
 		if leaf.kind == listShape {
 			leaf = leaf.elem

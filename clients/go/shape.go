@@ -27,8 +27,8 @@ type shape struct {
 	fields []shapeField // Of a struct.
 	// unexported names a field of a struct that encoding/json would silently drop.
 	unexported string
-	// hasOtherKeys is set if a field of a struct takes all keys that are not those of other fields.
-	hasOtherKeys bool
+	// catchAll names a field of a struct that takes all keys that are not those of other fields.
+	catchAll string
 	// plain is the shape that a struct with its own encoding would have without it.
 	plain *shape
 	// hasOwnEncoder is set beside plain if the stored keys need not be the names of its fields.
@@ -156,7 +156,7 @@ func (s *shape) candidates(structs []reflect.Type, at []int, begun map[reflect.T
 		switch {
 		case tag == "-" || field.Name == "_":
 		case hasEmbedOption && takesAnyKey(inner):
-			s.hasOtherKeys = true
+			s.catchAll = t.String() + "." + field.Name
 		case isEmbeddedStruct && name == "", hasEmbedOption && inner.Kind() == reflect.Struct:
 			if slices.Contains(structs, inner) {
 				continue
@@ -181,6 +181,14 @@ func (s *shape) candidates(structs []reflect.Type, at []int, begun map[reflect.T
 		}
 	}
 	return all
+}
+
+// refuseCatchAll keeps out values that the rules for times, floats and missing fields would not reach.
+func (s *shape) refuseCatchAll() error {
+	if s.catchAll == "" {
+		return nil
+	}
+	return fmt.Errorf("%s takes any key, which an event cannot: give it a name instead of the option embed", s.catchAll)
 }
 
 func takesAnyKey(t reflect.Type) bool {
@@ -267,6 +275,9 @@ func (s *shape) moveFormerFields(value any) (hasChanged bool, err error) {
 
 // checkRequired finds the missing fields and the nulls that encoding/json would silently leave at their zero value.
 func checkRequired(s *shape, value any) (any, error) {
+	if err := s.refuseCatchAll(); err != nil {
+		return nil, err
+	}
 	object, _ := value.(map[string]any)
 	for _, field := range s.fields {
 		inner, isPresent := object[field.name]
@@ -312,6 +323,9 @@ func readsNull(t reflect.Type) bool {
 func storedForm(s *shape, value any) (any, error) {
 	if s.unexported != "" {
 		return nil, fmt.Errorf(`%s would not be stored: export it, or tag it with json:"-"`, s.unexported)
+	}
+	if err := s.refuseCatchAll(); err != nil {
+		return nil, err
 	}
 	if text, ok := value.(string); ok && s.kind == timeShape {
 		t, err := time.Parse(time.RFC3339Nano, text)

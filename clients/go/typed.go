@@ -32,6 +32,7 @@ import (
 //     own UnmarshalJSON gets both keys.
 //   - An event that has unexported fields, or that would not be read back as the same value, is refused before it is
 //     sent. Fields with the tag json:"-" do not count.
+//   - The option embed is for structs. A map with it is neither written nor read.
 //
 // Values in interface fields, and types with their own JSON methods, are stored as they are written.
 type DomainEvent interface {

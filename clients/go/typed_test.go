@@ -161,7 +161,16 @@ func TestAllMethodsThatEncodingJSONCallsAreFollowed(t *testing.T) {
 
 func TestTheOptionEmbedIsFollowed(t *testing.T) {
 	writesAndReads(t, withEmbeddedStruct{held[time.Time]{time.Unix(1, 0).UTC()}}, `{"value":"1970-01-01T00:00:01.000000000Z"}`)
-	writesAndReads(t, withOtherKeys{1, map[string]int{"a": 2}}, `{"a":2,"value":1}`)
+}
+
+func TestAMapWithTheOptionEmbedIsRefused(t *testing.T) {
+	_, unwritten := stored(withOtherKeys{1, map[string]int{"a": 2}})
+	_, unread := decode(withOtherKeys{}, `{"a":null,"value":1}`)
+	for _, err := range []error{unwritten, unread} {
+		if err == nil || !strings.Contains(err.Error(), "Others takes any key") {
+			t.Errorf("got %v", err)
+		}
+	}
 }
 
 func TestWhatIsReadBackWithTheSameMeaningIsAccepted(t *testing.T) {
