@@ -6,6 +6,7 @@ from datetime import UTC, date, datetime
 from decimal import Decimal
 from enum import Enum
 from itertools import product
+from typing import Annotated
 
 import pydantic
 import pytest
@@ -16,6 +17,7 @@ from tidemark_client import (
     START,
     ApiError,
     Cached,
+    Formerly,
     Group,
     NewEvent,
     Observation,
@@ -279,3 +281,17 @@ def test_a_declaration_names_a_field_that_another_release_may_not_decode(tidemar
     tidemark.strict(make_dataclass("Ordered", [("shipping", before)]))
     tidemark.client.declare(tidemark.boundary, make_dataclass("Ordered", [("shipping", after)]))
     assert f"disagree about {subject} in shipping" in caplog.text
+
+
+type Buyer = Annotated[str, Formerly("client")]
+type Renamed[T] = Annotated[T, Formerly("client")]
+
+
+@pytest.mark.parametrize("hint", [Buyer, Buyer | None, Renamed[str]], ids=str)
+def test_a_former_name_within_a_type_alias_counts(client, boundary, hint):
+    client.save(boundary, NewEvent("Sold", {"client": "ann"}))
+    as_dataclass = make_dataclass("Sold", [("customer", hint, "")])
+    as_model = pydantic.create_model("Sold", customer=(hint, ""))
+    for sold in (as_dataclass, as_model):
+        anns = select(sold).where(lambda event: event.customer == "ann")
+        assert client.state(boundary, anns.fold([], lambda seen, event: [*seen, event.customer])) == ["ann"]

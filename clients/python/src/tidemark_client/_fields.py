@@ -9,7 +9,7 @@ from decimal import Decimal
 from enum import Enum
 from functools import cache, cached_property
 from types import NoneType
-from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, Literal, TypeAliasType, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -211,6 +211,8 @@ def _former_names(cls: Any, annotations: list[Any], taken: list[str]) -> list[Na
 def _declared_in(annotation: Any) -> list[str]:
     if isinstance(annotation, Formerly):
         return list(annotation.names)
+    if isinstance(alias := get_origin(annotation) or annotation, TypeAliasType):
+        return _declared_in(alias.__value__)
     is_wrapper = get_origin(annotation) in (Annotated, Final, Union)
     return [name for part in get_args(annotation) for name in _declared_in(part)] if is_wrapper else []
 
