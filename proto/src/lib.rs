@@ -43,6 +43,7 @@ pub mod query_text;
 mod record_json;
 #[cfg(feature = "grpc")]
 mod secrets;
+mod spelling;
 #[cfg(feature = "grpc")]
 mod status;
 #[cfg(feature = "grpc")]

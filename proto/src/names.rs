@@ -1,5 +1,7 @@
 //! The names of the store's own boundaries and attributes, and the patterns with which grants name things.
 
+pub use crate::spelling::name_text;
+
 /// The boundary that holds the catalog.
 pub const ADMIN_BOUNDARY: &str = "tidemark_admin";
 

@@ -22,7 +22,6 @@ mod built;
 mod criteria;
 mod error;
 mod habits;
-mod mistakes;
 mod moment;
 mod observation;
 mod reader;
@@ -36,13 +35,13 @@ pub use observation::{
     ObservationTextError, expected_text, observation_text, observed_text, parse_observation, parse_observed,
     parse_position,
 };
-pub use written::{criterion_text, name_text, query_text};
+pub use written::{criterion_text, query_text};
 
-use crate::v1;
-
-/// Names of the store's own fields: as written, and as sent.
-const STORE_FIELDS: [(&str, &str); 4] =
-    [("@type", "__eventType"), ("@id", "__eventId"), ("@write_id", "__writeId"), ("@time", "__dateCreated")];
+pub use crate::spelling::name_text;
+use crate::{
+    spelling::{STORE_FIELDS, in_word, mistakes, quoted},
+    v1,
+};
 
 /// Fields of the store that have no other name.
 const STORE_POSITIONS: [&str; 2] = ["__commitPosition", "__preparePosition"];

@@ -2,7 +2,8 @@
 
 use super::{
     error::{QueryTextError, QueryTextErrorKind as Kind},
-    reader::{Reader, Stands, in_word},
+    in_word,
+    reader::{Reader, Stands},
     tree,
 };
 
@@ -63,7 +64,7 @@ fn of_operator(before: &str, rest: &str) -> Option<String> {
         "like" => {
             let pattern = reader.string_or_word(Stands::Alone).ok()?.text;
             let beginning = pattern.strip_suffix('%').filter(|text| !text.contains(['%', '_']))?;
-            format!("{name}^={}", super::written::quoted(beginning))
+            format!("{name}^={}", super::quoted(beginning))
         }
         _ => {
             let lowest = written_value(&mut reader)?;

@@ -1,6 +1,9 @@
 //! Splits a text into words, strings and operators. Offsets count bytes here, and characters in errors.
 
-use super::error::{QueryTextError, QueryTextErrorKind as Kind};
+use super::{
+    error::{QueryTextError, QueryTextErrorKind as Kind},
+    in_word,
+};
 
 /// Each operator as written and as sent. Longer operators come first, so that they match first.
 pub(super) const OPERATORS: [(&str, &str); 7] =
@@ -112,10 +115,6 @@ impl<'a> Reader<'a> {
     pub(super) fn with(&self, span: (usize, usize), other: &str) -> String {
         [&self.text[..span.0], other, &self.text[span.1..]].concat()
     }
-}
-
-pub(super) fn in_word(c: char) -> bool {
-    !c.is_whitespace() && !matches!(c, '"' | '(' | ')' | '=' | '!' | '<' | '>')
 }
 
 /// The text in quotes at the beginning of `written`, and the length of both.

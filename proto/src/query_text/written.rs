@@ -1,9 +1,6 @@
 //! Formats a query as a text that parses to the same query.
 
-use super::{
-    NOT, STORE_FIELDS, STORE_POSITIONS, mistakes, moment,
-    reader::{OPERATORS, in_word},
-};
+use super::{NOT, STORE_POSITIONS, in_word, mistakes, moment, name_text, quoted, reader::OPERATORS};
 use crate::v1;
 
 /// The query as [`parse_query`](super::parse_query) reads it. A tag with a `key` comes back with a `field`.
@@ -49,15 +46,6 @@ fn tag_text(tag: &v1::Tag) -> String {
     format!("{not}{name}{written}{}", value(&tag.value, tag.name(), sent))
 }
 
-/// The name of a field as a text has it: `@type` for `__eventType`, and in quotes where it needs them.
-pub fn name_text(name: &str) -> String {
-    if let Some((written, _)) = STORE_FIELDS.iter().find(|(_, sent)| *sent == name) {
-        return (*written).to_owned();
-    }
-    let is_word = !name.is_empty() && !name.starts_with(['@', '\'']) && name.chars().all(in_word);
-    if is_word && mistakes::in_name(name).is_none() { name.to_owned() } else { quoted(name) }
-}
-
 fn value(value: &str, key: &str, operator: &str) -> String {
     let is_word = !value.is_empty() && !value.starts_with('\'') && value.chars().all(in_word);
     if is_word && mistakes::in_value(value, key, operator).is_none() {
@@ -65,19 +53,4 @@ fn value(value: &str, key: &str, operator: &str) -> String {
     } else {
         quoted(value)
     }
-}
-
-/// The text as a string of JSON.
-pub(super) fn quoted(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 2);
-    out.push('"');
-    for character in text.chars() {
-        match character {
-            '"' | '\\' => out.extend(['\\', character]),
-            '\0'..='\x1f' => out.push_str(&format!("\\u{:04x}", u32::from(character))),
-            other => out.push(other),
-        }
-    }
-    out.push('"');
-    out
 }

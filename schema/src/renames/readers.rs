@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemark_proto::query_text::name_text;
+use tidemark_proto::names::name_text;
 use tidemark_state_machine::{
     IndexDefinition, IndexField,
     context::Missed,

@@ -238,8 +238,7 @@ async fn a_node_that_can_be_reached_from_outside_enforces_by_itself_and_guards_i
     let mut roots = tokio_rustls::rustls::RootCertStore::empty();
     let ca = tokio_rustls::rustls::pki_types::pem::PemObject::from_pem_file(files.path("ca.pem").unwrap());
     roots.add(ca.unwrap()).unwrap();
-    let provider = tokio_rustls::rustls::crypto::ring::default_provider();
-    let tls = tokio_rustls::rustls::ClientConfig::builder_with_provider(provider.into())
+    let tls = tokio_rustls::rustls::ClientConfig::builder_with_provider(tidemark_proto::tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)

@@ -1,11 +1,11 @@
 //! Detects words that are valid syntax but almost certainly mistakes. In quotes, each of them is taken literally.
 
-use super::reader::in_word;
+use super::{in_word, quoted};
 
 /// Why a word is refused, and what to write in its place.
-pub(super) struct Mistake {
-    pub(super) why: String,
-    pub(super) instead: Option<String>,
+pub(crate) struct Mistake {
+    pub(crate) why: String,
+    pub(crate) instead: Option<String>,
 }
 
 impl Mistake {
@@ -20,12 +20,12 @@ const RENAMED: [(&str, &str); 3] = [("event_type", "@type"), ("event_id", "@id")
 /// Typographic quotes, and the backtick.
 const OTHER_QUOTES: &str = "\u{2018}\u{2019}\u{201a}\u{201c}\u{201d}\u{201e}\u{ab}\u{bb}\u{2039}\u{203a}`";
 
-pub(super) fn compares_order(operator: &str) -> bool {
+pub(crate) fn compares_order(operator: &str) -> bool {
     matches!(operator, "gt" | "gte" | "lt" | "lte")
 }
 
 /// A name that is taken for something else than a field of the event.
-pub(super) fn in_meaning(name: &str) -> Option<Mistake> {
+pub(crate) fn in_meaning(name: &str) -> Option<Mistake> {
     if let Some((_, right)) = RENAMED.iter().find(|(wrong, _)| *wrong == name) {
         return Mistake::new(
             format!("the store calls this {right}; in quotes it is a field of the event"),
@@ -42,7 +42,7 @@ pub(super) fn in_meaning(name: &str) -> Option<Mistake> {
     Mistake::new("names begin at the root of data, and attributes are among them", Some(inner))
 }
 
-pub(super) fn in_name(word: &str) -> Option<Mistake> {
+pub(crate) fn in_name(word: &str) -> Option<Mistake> {
     if let Some(mistake) = in_meaning(word) {
         return Some(mistake);
     }
@@ -56,7 +56,7 @@ pub(super) fn in_name(word: &str) -> Option<Mistake> {
     Mistake::new("such a name needs quotes", Some(&instead))
 }
 
-pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake> {
+pub(crate) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake> {
     if matches!(word, "null" | "NULL") {
         return Mistake::new("null is equal to nothing; in quotes it is a string", None);
     }
@@ -93,7 +93,7 @@ pub(super) fn in_value(word: &str, name: &str, operator: &str) -> Option<Mistake
     None
 }
 
-pub(super) fn begins_with_nothing() -> Mistake {
+pub(crate) fn begins_with_nothing() -> Mistake {
     Mistake { why: "everything begins with an empty string".to_owned(), instead: None }
 }
 
@@ -101,7 +101,7 @@ pub(super) fn begins_with_nothing() -> Mistake {
 fn in_any(word: &str) -> Option<Mistake> {
     if word.starts_with(|c| OTHER_QUOTES.contains(c)) {
         let inner = word.trim_matches(|c| OTHER_QUOTES.contains(c));
-        return Mistake::new("this is not a straight quote", Some(&super::written::quoted(inner)));
+        return Mistake::new("this is not a straight quote", Some(&quoted(inner)));
     }
     let is_unseen = |c: &char| matches!(c, '\0'..='\x1f' | '\x7f' | '\u{200b}' | '\u{feff}');
     let unseen = word.chars().find(is_unseen)?;
@@ -138,7 +138,7 @@ fn number(word: &str) -> Option<String> {
 }
 
 /// Why no name is found at `rest`.
-pub(super) fn no_name(rest: &str) -> &'static str {
+pub(crate) fn no_name(rest: &str) -> &'static str {
     match rest.chars().next() {
         None => "the name of a field is missing at the end",
         Some(_) => "the name of a field is missing here",
@@ -146,7 +146,7 @@ pub(super) fn no_name(rest: &str) -> &'static str {
 }
 
 /// Why no operator is found at `rest`.
-pub(super) fn no_operator(rest: &str) -> &'static str {
+pub(crate) fn no_operator(rest: &str) -> &'static str {
     match rest.chars().next() {
         None => "one of = != > >= < <= ^= in exists is missing at the end",
         Some(_) => "one of = != > >= < <= ^= in exists is missing here",
@@ -154,7 +154,7 @@ pub(super) fn no_operator(rest: &str) -> &'static str {
 }
 
 /// Why no value is found at `rest`.
-pub(super) fn no_value(rest: &str) -> &'static str {
+pub(crate) fn no_value(rest: &str) -> &'static str {
     match rest.chars().next() {
         None => "a value is missing at the end",
         Some('=') => "one = is enough",
@@ -165,7 +165,7 @@ pub(super) fn no_value(rest: &str) -> &'static str {
 }
 
 /// Why two comparisons are not joined at `rest`.
-pub(super) fn no_join(rest: &str) -> &'static str {
+pub(crate) fn no_join(rest: &str) -> &'static str {
     match rest {
         _ if rest.starts_with("&&") => "comparisons are joined by and",
         _ if rest.starts_with("||") => "comparisons are joined by or",
