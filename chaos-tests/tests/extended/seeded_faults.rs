@@ -344,7 +344,7 @@ fn a_scrub_that_keeps_a_segment_leaves_old_entries() {
 
 #[test]
 fn a_scrub_that_skips_its_replay_loses_entries() {
-    caught(7, &["scrub-skips-replay"], &["replicas_equal"]);
+    caught(13, &["scrub-skips-replay"], &["replicas_equal"]);
 }
 
 #[test]
