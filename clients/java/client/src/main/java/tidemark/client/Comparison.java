@@ -43,10 +43,10 @@ record Comparison(
       default -> {
         JsonNode operand =
             path.isUntyped()
-                ? Operands.plain(path.leaf().mapper, value)
+                ? Operands.plainBound(path.leaf().mapper, operator, value)
                 : operator.equals("prefix")
                     ? Operands.prefix(path.leaf(), (String) value)
-                    : Operands.bound(path.leaf(), value);
+                    : Operands.bound(path.leaf(), operator, value);
         yield translate(path, test(path, operator, List.of(operand)));
       }
     };

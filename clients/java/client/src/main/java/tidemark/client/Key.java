@@ -2,9 +2,11 @@ package tidemark.client;
 
 import static java.util.Objects.requireNonNull;
 
+import java.math.BigDecimal;
 import java.util.Collection;
 import java.util.List;
 import java.util.function.BiFunction;
+import java.util.stream.Stream;
 import tidemark.v1.Tag;
 
 /**
@@ -13,8 +15,8 @@ import tidemark.v1.Tag;
  * <p>A value is a string, a boolean, a finite number, an enum, a {@code UUID}, a {@code LocalDate},
  * or a time with a zone such as an {@code Instant}. Numbers are compared as exact decimals, and
  * strings by their bytes. If a field has several values, one match is enough. A constant that
- * Jackson renames is found in both forms. A key of {@link Selection#compare} takes the values of
- * its field instead.
+ * Jackson renames is found in both forms, and a float also with the digits of earlier releases. A
+ * key of {@link Selection#compare} takes the values of its field instead.
  */
 public final class Key {
   private static final String STORE_PREFIX = "__";
@@ -42,8 +44,20 @@ public final class Key {
           String text = writer.apply(operator, value);
           return value instanceof Enum<?> constant
               ? storedAsAny(name, operator, Json.formsOf(constant))
-              : stored(name, operator, text);
+              : storedAsAny(name, operator, spellings(operator, value, text));
         });
+  }
+
+  /** What the comparison needs, so that it treats all stored spellings of a float alike. */
+  private static List<String> spellings(String operator, Object value, String text) {
+    List<BigDecimal> former = FloatSpellings.former(value);
+    if (former.isEmpty()) {
+      return List.of(text);
+    }
+    if (operator.isEmpty() || operator.equals("ne")) {
+      return Stream.concat(Stream.of(text), former.stream().map(BigDecimal::toString)).toList();
+    }
+    return List.of(FloatSpellings.bound(operator, new BigDecimal(text), former).toString());
   }
 
   static Criteria stored(String name, String operator, String value) {

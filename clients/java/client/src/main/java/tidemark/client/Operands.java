@@ -53,9 +53,10 @@ final class Operands {
           "no event can match, because this value is not read back from its stored form " + stored);
     }
     var forms = new ArrayList<>(List.of(stored));
-    formerDouble(value, stored)
+    formerSpellings(value, stored).stream()
+        .map(DecimalNode::new)
         .filter(former -> property.decode(former).equals(back))
-        .ifPresent(forms::add);
+        .forEach(forms::add);
     if (value instanceof Enum<?> constant) {
       if (property.decode(new TextNode("no such constant")).equals(back)) {
         throw new IllegalArgumentException(
@@ -72,22 +73,37 @@ final class Operands {
   /** The same for a field whose class does not say what it holds. */
   static List<JsonNode> plainEqualTo(ObjectMapper mapper, Object value) {
     JsonNode stored = plain(mapper, value);
-    return Stream.concat(Stream.of(stored), formerDouble(value, stored).stream()).toList();
+    Stream<JsonNode> former = formerSpellings(value, stored).stream().map(DecimalNode::new);
+    return Stream.concat(Stream.of(stored), former).toList();
   }
 
-  /** The digits that earlier releases have stored for a double, if they are other ones. */
-  private static Optional<JsonNode> formerDouble(Object value, JsonNode stored) {
-    if (!(innerOf(value) instanceof Double number) || !stored.isNumber()) {
-      return Optional.empty();
+  /** The operand of any other comparison with such a field. */
+  static JsonNode plainBound(ObjectMapper mapper, String operator, Object value) {
+    return beyondSpellings(operator, value, plain(mapper, value));
+  }
+
+  /** None if the value is not stored as its own number, as when a serializer scales it. */
+  private static List<BigDecimal> formerSpellings(Object value, JsonNode stored) {
+    if (!stored.isNumber()) {
+      return List.of();
     }
-    boolean isStoredAsItIs = decimalOf(number).compareTo(stored.decimalValue()) == 0;
-    var former = new BigDecimal(Values.formerDecimal(number));
-    boolean differs = former.compareTo(stored.decimalValue()) != 0;
-    return isStoredAsItIs && differs ? Optional.of(new DecimalNode(former)) : Optional.empty();
+    Object inner = innerOf(value);
+    List<BigDecimal> former = FloatSpellings.former(inner);
+    if (former.isEmpty() || decimalOf(inner).compareTo(stored.decimalValue()) != 0) {
+      return List.of();
+    }
+    return former;
+  }
+
+  private static JsonNode beyondSpellings(String operator, Object value, JsonNode stored) {
+    List<BigDecimal> former = formerSpellings(value, stored);
+    return former.isEmpty()
+        ? stored
+        : new DecimalNode(FloatSpellings.bound(operator, stored.decimalValue(), former));
   }
 
   /** For {@code gt}, {@code gte}, {@code lt} and {@code lte}. */
-  static JsonNode bound(Property property, Object given) {
+  static JsonNode bound(Property property, String operator, Object given) {
     if (isTime(property)
         && given instanceof String text
         && START_OF_TIME.matcher(text).matches()
@@ -100,7 +116,7 @@ final class Operands {
     }
     Object value = typed(property, given);
     JsonNode stored = scalar(property.encode(value));
-    return ordered(keepsOrder(property, value, stored), stored);
+    return ordered(keepsOrder(property, value, stored), beyondSpellings(operator, value, stored));
   }
 
   static JsonNode prefix(Property property, String prefix) {
