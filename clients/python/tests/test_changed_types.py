@@ -285,9 +285,10 @@ def test_a_declaration_names_a_field_that_another_release_may_not_decode(tidemar
 
 type Buyer = Annotated[str, Formerly("client")]
 type Renamed[T] = Annotated[T, Formerly("client")]
+type Maybe[T] = T | None
 
 
-@pytest.mark.parametrize("hint", [Buyer, Buyer | None, Renamed[str]], ids=str)
+@pytest.mark.parametrize("hint", [Buyer, Buyer | None, Renamed[str], Maybe[Buyer], Maybe[Maybe[Buyer]]], ids=str)
 def test_a_former_name_within_a_type_alias_counts(client, boundary, hint):
     client.save(boundary, NewEvent("Sold", {"client": "ann"}))
     as_dataclass = make_dataclass("Sold", [("customer", hint, "")])

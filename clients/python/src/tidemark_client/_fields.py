@@ -9,7 +9,7 @@ from decimal import Decimal
 from enum import Enum
 from functools import cache, cached_property
 from types import NoneType
-from typing import Annotated, Any, Final, Literal, TypeAliasType, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, Literal, TypeAliasType, TypeVar, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -202,19 +202,26 @@ def _pydantic_field(cls: Any, name: str, info: Any) -> Field:
 
 
 def _former_names(cls: Any, annotations: list[Any], taken: list[str]) -> list[Name]:
-    names = [name for annotation in annotations for name in _declared_in(annotation)]
+    names = [name for annotation in annotations for name in _declared_in(annotation, {})]
     if clash := next((name for name in names if name in taken), None):
         raise TypeError(f"{cls.__name__} has a field {clash!r}, so that cannot be a former name: use an upcast")
     return [(name,) for name in names]
 
 
-def _declared_in(annotation: Any) -> list[str]:
+def _declared_in(annotation: Any, of_parameters: dict[Any, list[str]]) -> list[str]:
+    """`of_parameters` has what the arguments of the surrounding generic alias declare."""
     if isinstance(annotation, Formerly):
         return list(annotation.names)
-    if isinstance(alias := get_origin(annotation) or annotation, TypeAliasType):
-        return _declared_in(alias.__value__)
+    if isinstance(annotation, TypeVar):
+        return of_parameters.get(annotation, [])
+    origin = get_origin(annotation) or annotation
     is_wrapper = get_origin(annotation) in (Annotated, Final, Union)
-    return [name for part in get_args(annotation) for name in _declared_in(part)] if is_wrapper else []
+    if not is_wrapper and not isinstance(origin, TypeAliasType):
+        return []
+    of_parts = [_declared_in(part, of_parameters) for part in get_args(annotation)]
+    if is_wrapper:
+        return [name for names in of_parts for name in names]
+    return _declared_in(origin.__value__, dict(zip(origin.__type_params__, of_parts, strict=False)))
 
 
 def _is_constant(factory: Any) -> bool:
