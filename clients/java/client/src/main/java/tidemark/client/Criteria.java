@@ -4,6 +4,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
+import java.util.function.BinaryOperator;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import tidemark.v1.Criterion;
@@ -95,10 +96,38 @@ public final class Criteria extends Query {
   }
 
   private static List<Criterion> negationOf(List<Criterion> alternatives) {
+    double writtenOut =
+        alternatives.stream().mapToDouble(Criterion::getTagsCount).reduce(1, (a, b) -> a * b);
+    // A smaller one keeps its form, because a repeated save must be the same request.
+    BinaryOperator<List<Criterion>> both =
+        writtenOut > ALTERNATIVES_MAX
+            ? Criteria::shortProduct
+            : (lefts, rights) -> product(lefts, left -> rights);
     return alternatives.stream()
         .map(criterion -> criterion.getTagsList().stream().map(Criteria::opposite).toList())
-        .reduce((lefts, rights) -> product(lefts, left -> rights))
+        .reduce(both)
         .orElseGet(() -> everyEvent().alternatives());
+  }
+
+  /** Without repeated tags, and without alternatives that only ask for more than another one. */
+  private static List<Criterion> shortProduct(List<Criterion> lefts, List<Criterion> rights) {
+    List<Criterion> nothingMore = List.of(Criterion.getDefaultInstance());
+    List<Criterion> all =
+        product(
+            lefts,
+            left -> rights.stream().anyMatch(right -> implies(left, right)) ? nothingMore : rights);
+    var kept = new ArrayList<Criterion>();
+    for (Criterion one : all) {
+      if (kept.stream().noneMatch(other -> implies(one, other))) {
+        kept.removeIf(other -> implies(other, one));
+        kept.add(one);
+      }
+    }
+    return kept;
+  }
+
+  private static boolean implies(Criterion one, Criterion other) {
+    return one.getTagsList().containsAll(other.getTagsList());
   }
 
   private static Criterion opposite(Tag tag) {

@@ -13,15 +13,11 @@ import java.util.stream.Stream;
  * releases of this client wrote other ones for some values, above all under Java 17 and 18.
  */
 final class FloatSpellings {
-  /** So many digits tell all floats apart, and all doubles. */
-  private static final int FLOAT_DIGITS = 9;
-
-  private static final int DOUBLE_DIGITS = 17;
-
-  /** From this binary exponent on, Java 17 wrote a float as a whole number, if a long holds it. */
-  private static final int WHOLE_FROM = 25;
-
+  /** Up to this binary exponent, Java 17 wrote a large value as a whole number. */
   private static final int WHOLE_TO = 62;
+
+  /** From there up to this one, its last digits follow no simple rule. */
+  private static final int IRREGULAR_TO = 86;
 
   private FloatSpellings() {}
 
@@ -32,7 +28,7 @@ final class FloatSpellings {
     }
     var current = new BigDecimal(Values.text("", value));
     Stream<BigDecimal> candidates =
-        value instanceof Float number ? ofFloat(number, current) : ofDouble((Double) value);
+        value instanceof Float number ? ofFloat(number) : ofDouble((Double) value);
     return candidates
         .filter(digits -> digits.compareTo(current) != 0)
         .map(BigDecimal::stripTrailingZeros)
@@ -50,34 +46,40 @@ final class FloatSpellings {
     };
   }
 
-  /** Ties were rounded up, and Java 17 wrote some powers of two with all digits. */
+  /** The client rounded ties up. Within an array or a tree, the digits were those of Java. */
   private static Stream<BigDecimal> ofDouble(double value) {
     var roundedUp = new BigDecimal(Values.formerDecimal(value));
-    if (!isPowerOfTwo(value)) {
-      return Stream.of(roundedUp);
-    }
-    return Stream.of(roundedUp, new BigDecimal(value).round(new MathContext(DOUBLE_DIGITS)));
+    Stream<BigDecimal> ofJava =
+        ofJava17(value, Double.PRECISION, IntStream.of(16, 17), isPowerOfTwo(value));
+    return Stream.concat(Stream.of(roundedUp), ofJava)
+        .filter(digits -> digits.doubleValue() == value);
   }
 
-  private static Stream<BigDecimal> ofFloat(float value, BigDecimal current) {
+  private static Stream<BigDecimal> ofFloat(float value) {
+    boolean isIrregular = isPowerOfTwo(value) || Math.abs(value) < Float.MIN_NORMAL;
+    return ofJava17(value, Float.PRECISION, IntStream.rangeClosed(1, 9), isIrregular)
+        .filter(digits -> digits.floatValue() == value);
+  }
+
+  /** Where Java 17 followed no simple rule, each rounding to one of these precisions counts. */
+  private static Stream<BigDecimal> ofJava17(
+      double value, int bits, IntStream precisions, boolean isIrregular) {
     var exact = new BigDecimal(value);
     int exponent = Math.getExponent(value);
-    if (exponent >= WHOLE_FROM && exponent <= WHOLE_TO) {
-      // It rounded away the places that lie below a quarter of the distance between two floats.
-      int places = Long.toString(1L << (exponent - WHOLE_FROM)).length() - 1;
+    if (exponent > bits && exponent <= WHOLE_TO) {
+      // It rounded away the places that lie below a quarter of the distance to the next value.
+      int places = Long.toString(1L << (exponent - bits - 1)).length() - 1;
       return Stream.of(exact.setScale(-places, RoundingMode.HALF_UP));
     }
-    boolean isExtreme = exponent > WHOLE_TO || exponent < Float.MIN_EXPONENT;
-    if (!isExtreme && !isPowerOfTwo(value)) {
+    boolean isBeyondWhole = exponent > WHOLE_TO && exponent <= IRREGULAR_TO;
+    if (!isIrregular && !isBeyondWhole) {
       return Stream.empty();
     }
-    // Here its digits follow no simple rule, so each rounding that reads back counts.
-    return IntStream.rangeClosed(current.stripTrailingZeros().precision(), FLOAT_DIGITS)
+    return precisions
         .boxed()
         .flatMap(precision ->
             Stream.of(RoundingMode.HALF_UP, RoundingMode.DOWN)
-                .map(mode -> exact.round(new MathContext(precision, mode))))
-        .filter(digits -> digits.floatValue() == value);
+                .map(mode -> exact.round(new MathContext(precision, mode))));
   }
 
   private static boolean isPowerOfTwo(double value) {

@@ -53,10 +53,7 @@ final class Operands {
           "no event can match, because this value is not read back from its stored form " + stored);
     }
     var forms = new ArrayList<>(List.of(stored));
-    formerSpellings(value, stored).stream()
-        .map(DecimalNode::new)
-        .filter(former -> property.decode(former).equals(back))
-        .forEach(forms::add);
+    formerSpellings(value, stored).stream().map(DecimalNode::new).forEach(forms::add);
     if (value instanceof Enum<?> constant) {
       if (property.decode(new TextNode("no such constant")).equals(back)) {
         throw new IllegalArgumentException(
