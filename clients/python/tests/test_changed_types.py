@@ -296,3 +296,13 @@ def test_a_former_name_within_a_type_alias_counts(client, boundary, hint):
     for sold in (as_dataclass, as_model):
         anns = select(sold).where(lambda event: event.customer == "ann")
         assert client.state(boundary, anns.fold([], lambda seen, event: [*seen, event.customer])) == ["ann"]
+
+
+type Many[T] = list[T]
+type Tree = int | Many[Tree]
+
+
+def test_an_alias_may_be_its_own_argument(client, boundary):
+    client.save(boundary, NewEvent("Grown", {"tree": [1, [2]]}))
+    grown = select(pydantic.create_model("Grown", tree=(Tree, ...)))
+    assert [grown.decode(event).tree for event in client.read(boundary)] == [[1, [2]]]

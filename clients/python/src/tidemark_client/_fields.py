@@ -208,20 +208,20 @@ def _former_names(cls: Any, annotations: list[Any], taken: list[str]) -> list[Na
     return [(name,) for name in names]
 
 
-def _declared_in(annotation: Any, of_parameters: dict[Any, list[str]]) -> list[str]:
-    """`of_parameters` has what the arguments of the surrounding generic alias declare."""
+def _declared_in(annotation: Any, arguments: dict[Any, Any]) -> list[str]:
+    """`arguments` are those of the surrounding generic alias, each with those that surround it in turn.
+
+    An argument is looked at only where its parameter stands, because within a list it may be the alias itself.
+    """
     if isinstance(annotation, Formerly):
         return list(annotation.names)
     if isinstance(annotation, TypeVar):
-        return of_parameters.get(annotation, [])
-    origin = get_origin(annotation) or annotation
+        return _declared_in(*arguments[annotation]) if annotation in arguments else []
+    if isinstance(alias := get_origin(annotation) or annotation, TypeAliasType):
+        given = [(part, arguments) for part in get_args(annotation)]
+        return _declared_in(alias.__value__, dict(zip(alias.__type_params__, given, strict=False)))
     is_wrapper = get_origin(annotation) in (Annotated, Final, Union)
-    if not is_wrapper and not isinstance(origin, TypeAliasType):
-        return []
-    of_parts = [_declared_in(part, of_parameters) for part in get_args(annotation)]
-    if is_wrapper:
-        return [name for names in of_parts for name in names]
-    return _declared_in(origin.__value__, dict(zip(origin.__type_params__, of_parts, strict=False)))
+    return [name for part in get_args(annotation) for name in _declared_in(part, arguments)] if is_wrapper else []
 
 
 def _is_constant(factory: Any) -> bool:
