@@ -160,7 +160,10 @@ impl<'a> Conversions<'a> {
     /// Notes how a cell of CSV was read, before its event is converted.
     pub fn note_cell(&mut self, cell: Cell<'_>) {
         if let Some(field) = cell.converted_field {
-            self.spellings.remember_cell(field, cell.text);
+            let is_time = self.fields.get(field).is_some_and(|field| field.target != Target::Number);
+            if is_time {
+                self.spellings.remember_cell(field, cell.text);
+            }
             return;
         }
         self.readings.note(cell);

@@ -11,7 +11,7 @@ const COLUMNS_MAX: usize = 20;
 pub struct Spellings {
     /// The columns that were named so far.
     told: BTreeSet<String>,
-    /// The latest cell of CSV for each field that a flag converts.
+    /// The latest cell of CSV for each field that a flag converts to a time.
     cells: BTreeMap<String, String>,
 }
 
