@@ -17,10 +17,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{
-    error::ProcessError,
-    ports::{PORTS, ReservedPort},
-};
+use crate::{error::ProcessError, ports::ReservedPort};
 
 /// What the processes have in common.
 #[derive(Clone, Debug)]
@@ -378,7 +375,7 @@ impl std::fmt::Debug for Cluster {
 }
 
 fn reserve_port() -> Result<ReservedPort, ProcessError> {
-    ReservedPort::among(PORTS).ok_or(ProcessError::NoPort)
+    ReservedPort::new().map_err(|_| ProcessError::NoPort)
 }
 
 fn flag_name(flag: &str) -> &str {

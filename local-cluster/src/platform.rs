@@ -18,8 +18,6 @@ mod linux {
     }
 
     impl Claim {
-        pub(crate) const IS_KNOWN_TO_SYSTEM: bool = true;
-
         #[allow(clippy::unnecessary_wraps, reason = "the fallback can fail")]
         pub(crate) fn new(bound: TcpSocket) -> io::Result<Self> {
             Ok(Self { _bound: bound })
@@ -44,8 +42,6 @@ mod fallback {
     }
 
     impl Claim {
-        pub(crate) const IS_KNOWN_TO_SYSTEM: bool = false;
-
         pub(crate) fn new(bound: TcpSocket) -> io::Result<Self> {
             let port = bound.local_addr()?.port();
             drop(bound);
