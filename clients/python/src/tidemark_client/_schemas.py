@@ -20,7 +20,7 @@ from tidemark_client._errors import ApiError
 from tidemark_client._fields import Field, alternatives, fields_of, item_hints
 from tidemark_client._json import from_json, is_pydantic, is_record, stored_scalar, to_json
 from tidemark_client._query import QueryLike, query_message
-from tidemark_client._stored_forms import FORMS, Schema, limits_of, pinned, unpinned, without_keyword
+from tidemark_client._stored_forms import FORMS, Schema, limits_of, map_objects, pinned, unpinned, without_keyword
 from tidemark_client._tasks import logger
 from tidemark_client._timespan import Timespan
 from tidemark_client._typed import codec_of
@@ -133,17 +133,10 @@ def _pointer_to(parent: str, key: object) -> str:
 
 
 def _with_unmarked_aliases(schema: Schema) -> Schema:
-    unmarked: Schema = _with_empty_aliases(_without_renames_by_name(schema))
-    return unmarked
-
-
-def _with_empty_aliases(schema: Any) -> Any:
     """Replaces each alias by the schema that accepts any value."""
-    if isinstance(schema, list):
-        return [_with_empty_aliases(part) for part in schema]
-    if not isinstance(schema, dict):
-        return schema
-    return {} if _ALIAS_OF in schema else {key: _with_empty_aliases(value) for key, value in schema.items()}
+    marked = _without_renames_by_name(schema)
+    unmarked: Schema = map_objects(marked, lambda part: {} if _ALIAS_OF in part else part)
+    return unmarked
 
 
 def _listed(keyword: str, names: list[str]) -> Schema:

@@ -1,7 +1,7 @@
 """What `x-stored-as` says of a value: the one form that this client writes, reads and compares with."""
 
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any
@@ -49,9 +49,16 @@ def unpinned(schema: Any) -> Any:
 
 
 def without_keyword(schema: Any, keyword: str) -> Any:
+    return map_objects(schema, lambda part: {key: value for key, value in part.items() if key != keyword})
+
+
+def map_objects(schema: Any, change: Callable[[Schema], Schema]) -> Any:
+    """Copies a schema, and applies `change` to each object in it, from the outside in."""
     if isinstance(schema, dict):
-        return {key: without_keyword(value, keyword) for key, value in schema.items() if key != keyword}
-    return [without_keyword(part, keyword) for part in schema] if isinstance(schema, list) else schema
+        return {key: map_objects(value, change) for key, value in change(schema).items()}
+    if isinstance(schema, list):
+        return [map_objects(part, change) for part in schema]
+    return schema
 
 
 def limits_of(classes: Iterable[type], constraints: list[object]) -> Schema:
