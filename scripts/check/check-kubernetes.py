@@ -34,10 +34,19 @@ def printed(start: str) -> str:
     return str(re.findall(rf"(?:^|-- )tidemark ({start}[^|;`\n]*)", PAGE, re.MULTILINE)[0])
 
 
+def copy_libraries(program: Path, image: Path) -> None:
+    """The image has no cache of the loader, so each library goes into a directory that the loader always searches."""
+    listing = subprocess.check_output(["ldd", program], text=True)
+    libraries = re.findall(r"=> (/\S+)", listing)
+    loader = re.findall(r"^\s*(/\S+)", listing, re.MULTILINE)
+    run("install", "-D", "--target-directory", image / "usr/lib", *libraries)
+    run("cp", "--parents", *loader, image)
+
+
 def write_image(program: Path, image: Path, addresses: dict[str, str]) -> None:
     run("mkdir", "-p", image / "etc", image / "proc")
     shutil.copy(program, image / "tidemark")
-    run("cp", "--parents", *re.findall(r"/\S+", subprocess.check_output(["ldd", program], text=True)), image)
+    copy_libraries(program, image)
     hosts = [f"{addresses[name]} {name}.tidemark-peers.tidemark.svc.cluster.local\n" for name in NODES]
     (image / "etc/hosts").write_text("".join([*hosts, f"{addresses[NODES[2]]} tidemark\n"]))
     (image / "etc/nsswitch.conf").write_text("hosts: files\n")
