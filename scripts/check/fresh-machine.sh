@@ -34,7 +34,8 @@ cp -rn /etc/ssl/certs/. "$machine/etc/ssl/certs/" 2>/dev/null || true
 # Debian has put one of its own there.
 cp /etc/ssl/certs/ca-certificates.crt "$machine/etc/ssl/certs/" 2>/dev/null || true
 mount -t proc proc "$machine/proc" && mounts+=("$machine/proc")
-mount --rbind /dev "$machine/dev" && mounts+=("$machine/dev")
+# Where mounts are shared, as under systemd, unmounting a plain copy would also unmount /dev/pts and /dev/shm on the host.
+mount --rbind --make-rslave /dev "$machine/dev" && mounts+=("$machine/dev")
 share "$(rustc --print sysroot)" /opt/rust
 cargo_home=${CARGO_HOME:-$HOME/.cargo}
 mkdir -p "$machine/root/.cargo"
