@@ -63,9 +63,11 @@ def interrupt(tidemark: Program, boundary: str, append: list[str]) -> int:
     """Kills an import after 200 new events, and gives the number of events then."""
     before = count(tidemark, boundary)
     running = tidemark.start(*append, "--rate", "1500", "--batch", "50")
-    wait_until("the import goes on", lambda: running.poll() is not None or count(tidemark, boundary) >= before + 200)
-    running.kill()
-    running.wait()
+    try:
+        wait_until("the import goes on", lambda: running.poll() is not None or count(tidemark, boundary) >= before + 200)
+    finally:
+        running.kill()
+        running.wait()
     return count(tidemark, boundary)
 
 
