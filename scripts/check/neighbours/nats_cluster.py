@@ -65,6 +65,10 @@ class NatsCluster:
         answer = self._monitor(server, "/healthz")
         return str(answer.get("error") or answer.get("status", "no response"))
 
+    def clients(self, server: str) -> list[str]:
+        """The names of the clients that are connected to a server."""
+        return [client.get("name", "") for client in self._monitor(server, "/connz").get("connections", [])]
+
     def replica(self, server: str, stream: str) -> Json:
         """What a server says about its own copy of the stream. Empty if it has none."""
         accounts = self._monitor(server, "/jsz?streams=true").get("account_details", [])

@@ -2,8 +2,10 @@
 
 import json
 import random
+import threading
 import time
 from collections import Counter
+from dataclasses import dataclass
 from functools import partial
 
 from local_nodes import PATIENCE_SECONDS
@@ -22,6 +24,16 @@ RESUMES_WITHIN_SECONDS = 15
 # An election takes NATS 4 to 9 s, and longer if it must be repeated. The relay has at least this time after it.
 AFTER_ELECTION_SECONDS = 8
 STATUS_WITHIN_SECONDS = 30
+# A relay asks about its stream before it publishes, unless it has done so within this time.
+OWNER_CHECK_SECONDS = 1
+
+
+@dataclass(frozen=True)
+class Resumption:
+    """In seconds after the kill of the stream's leader."""
+
+    elected_after: float
+    resumed_after: float
 
 
 class Story:
@@ -31,13 +43,21 @@ class Story:
         self.choices = round_.choices("relay")
         self.saves: list[int] = []
         """Their sizes. Two threads append."""
-        self.elected_after = 0.0
-        """In seconds after the kill of the stream's leader, as is `resumed_after`."""
-        self.resumed_after = 0.0
+        self.resumptions: list[Resumption] = []
+        self._trickling = threading.Lock()
+        """Whoever holds it keeps the trickle from appending."""
 
     def append(self, events: int = TRICKLE_EVENTS, size: int = 0) -> None:
         self.round.append(BOUNDARY, ({"label": random.randbytes(size // 2).hex()} for _ in range(events)))
         self.saves.append(events)
+
+    def append_at_once(self) -> None:
+        self.round.append_at_once(BOUNDARY, TRICKLE_EVENTS)
+        self.saves.append(TRICKLE_EVENTS)
+
+    def trickle(self) -> None:
+        with self._trickling:
+            self.append()
 
     def miss_backlog(self) -> None:
         """A follower is away for so long that it must catch up from a snapshot."""
@@ -51,17 +71,23 @@ class Story:
 
     def kill_leader(self) -> None:
         leader = self._leader()
-        # It takes messages with it. Otherwise the relay would mostly learn of its death from the next one that is refused.
-        self.nats.freeze(leader)
-        self.append()
-        pause(0.5)
-        self.nats.kill(leader)
-        killed_at = time.monotonic()
-        self._leader()
-        self.elected_after = time.monotonic() - killed_at
-        self.expect_progress("the stream's leader was killed")
-        self.resumed_after = time.monotonic() - killed_at
-        self._bring_back(leader)
+        killed_at = self._kill_with_messages(leader)
+        self._await_resumption(leader, killed_at)
+
+    def kill_leader_unnoticed(self) -> None:
+        """Only the missing acknowledgements tell the relay of this death.
+
+        A lost connection would tell it too, and so would the question that it asks before a later event. So the leader
+        is another server than the relay's, the relay has just asked, and no event follows until there is a new leader.
+        """
+        leader = self._leader_apart_from_relay()
+        with self._trickling:
+            pause(OWNER_CHECK_SECONDS + 0.2)
+            self.append_at_once()
+            self._await_count(sum(self.saves), "an append", every=0.02)
+            killed_at = self._kill_with_messages(leader)
+            self._leader()
+        self._await_resumption(leader, killed_at)
 
     def restart_all(self) -> None:
         for server in self.choices.sample(SERVERS, len(SERVERS)):
@@ -71,15 +97,51 @@ class Story:
 
     def expect_progress(self, since: str) -> None:
         """Waits until a replica has an event that is appended from now on."""
-        wanted = sum(self.saves) + 1
-        if not comes_true(lambda: any(self.nats.count(server, STREAM) >= wanted for server in SERVERS)):
-            raise Violation("relay", f"no progress {PATIENCE_SECONDS} s after {since}: {self.describe()}")
+        self._await_count(sum(self.saves) + 1, since)
 
     def describe(self) -> str:
         counts = {server: self.nats.count(server, STREAM) for server in SERVERS}
         health = {server: self.nats.health(server) for server in SERVERS}
         troubled = _troubled_relays(self.round) or "none"
         return f"of {sum(self.saves)} events the replicas hold {counts}; health: {health}; troubled relays: {troubled}"
+
+    def _await_count(self, wanted: int, since: str, every: float = 0.25) -> None:
+        if not comes_true(lambda: any(self.nats.count(server, STREAM) >= wanted for server in SERVERS), every=every):
+            raise Violation("relay", f"no progress {PATIENCE_SECONDS} s after {since}: {self.describe()}")
+
+    def _kill_with_messages(self, leader: str) -> float:
+        """The leader dies with messages that it has not acknowledged. Returns the time of the kill."""
+        self.nats.freeze(leader)
+        self.append_at_once()
+        pause(0.5)
+        self.nats.kill(leader)
+        return time.monotonic()
+
+    def _await_resumption(self, killed: str, killed_at: float) -> None:
+        self._leader()
+        elected_after = time.monotonic() - killed_at
+        self.expect_progress("the stream's leader was killed")
+        self.resumptions.append(Resumption(elected_after, time.monotonic() - killed_at))
+        self._bring_back(killed)
+
+    def _leader_apart_from_relay(self) -> str:
+        """Lets the stream's leader step down while the relay is connected to it."""
+
+        def is_apart() -> bool:
+            leader = self._leader()
+            if self._relay_client() not in self.nats.clients(leader):
+                return True
+            self.nats.ask_to_lead(next(server for server in SERVERS if server != leader), STREAM)
+            return False
+
+        need("the relay is connected to a follower of its stream", is_apart, every=1)
+        return self._leader()
+
+    def _relay_client(self) -> str:
+        """The name under which NATS knows the node that runs the relay."""
+        leases = self.round.json("lease", "list")
+        holders = (lease["node_id"] for lease in leases if (lease["kind"], lease["boundary"]) == ("relay", BOUNDARY))
+        return f"tidemark node {next(holders, None)}"
 
     def _leader(self) -> str:
         leader = None
@@ -103,15 +165,18 @@ def play(round_: Round) -> str:
     assert round_.nats
     story = Story(round_, round_.nats)
     round_.command("boundary", "create", BOUNDARY)
-    with repeating(story.append, every=0.4):
+    with repeating(story.trickle, every=0.4):
         story.expect_progress("its start")
         need("the stream has three replicas", partial(round_.nats.is_settled, STREAM))
-        for fault in story.choices.sample([story.miss_backlog, story.kill_leader, story.restart_all], 3):
+        faults = [story.miss_backlog, story.kill_leader, story.kill_leader_unnoticed, story.restart_all]
+        for fault in story.choices.sample(faults, len(faults)):
             fault()
     events = judge_replicas(story)
-    judge_resumption(story)
+    for resumption in story.resumptions:
+        judge_resumption(resumption)
     judge_status(round_)
-    return f"each replica holds the {events} events; its leader's kill cost the relay {story.resumed_after:.0f} s"
+    costs = " and ".join(f"{resumption.resumed_after:.0f}" for resumption in story.resumptions)
+    return f"each replica holds the {events} events; the kills of its leader cost the relay {costs} s"
 
 
 def judge_replicas(story: Story) -> int:
@@ -143,11 +208,11 @@ def _read_replica(nats: NatsCluster, server: str) -> list[str]:
     return positions
 
 
-def judge_resumption(story: Story) -> None:
+def judge_resumption(resumption: Resumption) -> None:
     """The relay goes on soon after the stream has a leader again."""
-    if story.resumed_after > max(RESUMES_WITHIN_SECONDS, story.elected_after + AFTER_ELECTION_SECONDS):
-        evidence = f"it went on {story.resumed_after:.0f} s after the stream's leader was killed"
-        raise Violation("relay", f"{evidence}, although NATS had another after {story.elected_after:.0f} s")
+    if resumption.resumed_after > max(RESUMES_WITHIN_SECONDS, resumption.elected_after + AFTER_ELECTION_SECONDS):
+        evidence = f"it went on {resumption.resumed_after:.0f} s after the stream's leader was killed"
+        raise Violation("relay", f"{evidence}, although NATS had another after {resumption.elected_after:.0f} s")
 
 
 def judge_status(round_: Round) -> None:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from local_nodes import PATIENCE_SECONDS, Nodes, Program
+from local_nodes import PATIENCE_SECONDS, Nodes, Program, request
 
 from .nats_cluster import SERVERS, NatsCluster
 from .proxy import Proxy
@@ -78,6 +78,13 @@ class Round:
     def append(self, boundary: str, events: Iterable[dict[str, object]]) -> None:
         lines = (json.dumps({"event_type": "Happened", "data": data}) for data in events)
         self.nodes.program.output("append", boundary, "--batch=500", typed="\n".join(lines))
+
+    def append_at_once(self, boundary: str, count: int) -> None:
+        """Appends empty events over HTTP. On a busy machine, the command line takes seconds to start."""
+        save = {"boundary": boundary, "events": [{"eventType": "Happened", "data": {}}] * count}
+        status, body = request(self.nodes.addresses[0], "/tidemark.v1.EventStore/SaveEvents", save)
+        if status != 200:
+            raise RuntimeError(f"an append to {boundary} got the status {status}: {body}")
 
 
 def pause(seconds: float) -> None:
