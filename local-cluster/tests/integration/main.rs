@@ -30,6 +30,7 @@ fn a_port_is_reserved_only_once_and_a_server_can_listen_on_it() {
     let ports: Vec<_> = (0..600).map(|_| ReservedPort::new().unwrap()).collect();
     let addresses: BTreeSet<_> = ports.iter().map(address_of).collect();
     assert_eq!(addresses.len(), ports.len());
+    assert!(addresses.iter().all(|address| (15_000..32_000).contains(&address.port())));
     TcpListener::bind(address_of(&ports[0])).unwrap();
 }
 
