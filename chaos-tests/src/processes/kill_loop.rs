@@ -163,6 +163,8 @@ impl KillLoop {
     }
 
     async fn round(&mut self, round: u64) -> Result<(), Error> {
+        // The writers may still back off from the previous kill, and this one is to meet their saves.
+        self.load.acknowledged(START_PATIENCE).await;
         // The moment of a kill is part of the fault, not a wait for something.
         let moment = self.random.random_range(Duration::from_millis(100)..Duration::from_millis(1_500));
         tokio::time::sleep(moment).await;

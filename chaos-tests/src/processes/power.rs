@@ -72,6 +72,11 @@ async fn cut_power(
     let load = Load::start(&client, BOUNDARY, args.writers, Instant::now());
     let mut problems = Vec::new();
     for round in 1..=args.rounds {
+        // The writers back off after a cut. Until they resume, another cut would have no new save to lose.
+        if !load.acknowledged(PATIENCE).await {
+            problems.push(format!("round {round}: no save was acknowledged within {PATIENCE:?}"));
+            break;
+        }
         // The moment of a power cut is part of the fault, not a wait for something.
         let worked = random.random_range(Duration::from_millis(100)..Duration::from_millis(1_500));
         sleep(worked).await;
@@ -105,9 +110,6 @@ async fn cut_power(
     }
     let refused = load.refused_for_good();
     problems.extend(refused.iter().map(|error| format!("a writer was refused for good: {error}")));
-    if !load.appends().iter().any(|append| append.is_acknowledged()) {
-        problems.push("nothing was acknowledged: the run proves nothing".to_owned());
-    }
     Ok(problems)
 }
 

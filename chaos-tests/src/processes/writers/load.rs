@@ -65,14 +65,15 @@ impl Load {
         self.written.lock().appends.clone()
     }
 
-    /// Waits until a save is acknowledged that is not yet, or `patience` is over.
-    pub(crate) async fn acknowledged(&self, patience: Duration) {
+    /// Waits until one more save is acknowledged. Returns false if `patience` is over first.
+    pub(crate) async fn acknowledged(&self, patience: Duration) -> bool {
         let known = self.written.lock().appends.len();
         let one_more = || self.written.lock().appends[known..].iter().any(Append::is_acknowledged);
         let give_up = Instant::now() + patience;
         while !one_more() && Instant::now() < give_up {
             tokio::time::sleep(PAUSE).await;
         }
+        one_more()
     }
 
     /// Refusals that no kill explains.
