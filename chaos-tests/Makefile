@@ -43,9 +43,9 @@ kill-loop: ## Kills servers under load and checks their data (N=50)
 	$(target_dir)/debug/chaos kill-loop --rounds $(N) --engine $(engine)
 
 chaos-power: N ?= 100
-chaos-power: ## Cuts the power of all servers at once, many times: unsynced writes are lost (N=100)
+chaos-power: ## Cuts the power of all servers at once, many times: unsynced writes are lost (N=100, PORTABLE=yes)
 	@scripts/system-packages.sh disks
-	$(call build,debug,$(engine))
+	$(call build,debug,$(engine))$(portable)
 	$(target_dir)/debug/chaos power --rounds $(N) --engine $(engine)
 
 chaos-syscalls: ENGINES ?= $(or $(ENGINE),sqlite rocksdb)

@@ -459,6 +459,11 @@ check_platforms() {
     step "the code compiles for macOS" scripts/platforms/check-macos.sh
     step "the build for arm64 runs under emulation" scripts/platforms/check-arm64.sh
     step "the tests pass with the fallbacks for macOS" make test PORTABLE=yes
+    if [ -w /dev/fuse ]; then
+        step "ten power cuts with the fallbacks for macOS" make chaos-power N=10 ENGINE=sqlite PORTABLE=yes
+    else
+        skip "power cuts need /dev/fuse"
+    fi
 }
 
 # Runs one short round of a harness of `chaos`, with the seed of this run.
