@@ -47,17 +47,18 @@ class Story:
         self._trickling = threading.Lock()
         """Whoever holds it keeps the trickle from appending."""
 
-    def append(self, events: int = TRICKLE_EVENTS, size: int = 0) -> None:
-        self.round.append(BOUNDARY, ({"label": random.randbytes(size // 2).hex()} for _ in range(events)))
-        self.saves.append(events)
+    def append_backlog(self) -> None:
+        labels = (random.randbytes(BACKLOG_EVENT_BYTES // 2).hex() for _ in range(BACKLOG_EVENTS))
+        self.round.append(BOUNDARY, ({"label": label} for label in labels))
+        self.saves.append(BACKLOG_EVENTS)
 
-    def append_at_once(self) -> None:
+    def append_few(self) -> None:
         self.round.append_at_once(BOUNDARY, TRICKLE_EVENTS)
         self.saves.append(TRICKLE_EVENTS)
 
     def trickle(self) -> None:
         with self._trickling:
-            self.append()
+            self.append_few()
 
     def miss_backlog(self) -> None:
         """A follower is away for so long that it must catch up from a snapshot."""
@@ -65,7 +66,7 @@ class Story:
         away = self.choices.choice([server for server in SERVERS if server != leader])
         take_down = self.choices.choice([self.nats.stop, self.nats.kill])
         take_down(away)
-        self.append(BACKLOG_EVENTS, BACKLOG_EVENT_BYTES)
+        self.append_backlog()
         self.expect_progress(f"{away} went down")
         self._bring_back(away)
 
@@ -83,7 +84,7 @@ class Story:
         leader = self._leader_apart_from_relay()
         with self._trickling:
             pause(OWNER_CHECK_SECONDS + 0.2)
-            self.append_at_once()
+            self.append_few()
             self._await_count(sum(self.saves), "an append", every=0.02)
             killed_at = self._kill_with_messages(leader)
             self._leader()
@@ -112,7 +113,7 @@ class Story:
     def _kill_with_messages(self, leader: str) -> float:
         """The leader dies with messages that it has not acknowledged. Returns the time of the kill."""
         self.nats.freeze(leader)
-        self.append_at_once()
+        self.append_few()
         pause(0.5)
         self.nats.kill(leader)
         return time.monotonic()
@@ -129,10 +130,12 @@ class Story:
 
         def is_apart() -> bool:
             leader = self._leader()
-            if self._relay_client() not in self.nats.clients(leader):
-                return True
-            self.nats.ask_to_lead(next(server for server in SERVERS if server != leader), STREAM)
-            return False
+            followers = [server for server in SERVERS if server != leader]
+            relay = self._relay_client()
+            if relay in self.nats.clients(leader):
+                self.nats.ask_to_lead(followers[0], STREAM)
+                return False
+            return any(relay in self.nats.clients(follower) for follower in followers)
 
         need("the relay is connected to a follower of its stream", is_apart, every=1)
         return self._leader()
