@@ -91,6 +91,9 @@ def run(shop: Shop, events: int, usual_rate: int) -> Result:
     shop.start(1)
     shop.wait_until_serving()
     wait_until("the log is cut", lambda: shop.member(1)["first_log_index"] > 1)
+    # This append waits until the long log is deleted, which would otherwise delay the orders of the next row.
+    shop.grow_to(shop.events() + 1)
+    settle()
 
     measured("nothing", lambda _: time.sleep(IDLE_SECONDS))
     measured(JOIN, start_second)
