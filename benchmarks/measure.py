@@ -23,8 +23,14 @@ from tables.figures import Settings, progress
 
 ALL = ["peers", "large", "failover", "conditions", "growth", "reads", "delivery", "operations", "traces"]
 OTHERS = ["builds", "counts", "schemas", "profile", "console", "clients", "rush", "projections", "models", "retention", "archive", "soak"]
-OTHERS += ["restarts", "zones", "links", "neighbours", "upkeep", "erasures", "backlogs", "stalled"]
-MODULES = {"large": "peers.large", "backlogs": "readers.backlogs", "stalled": "readers.stalled", "erasures": "upkeep.erasures"}
+OTHERS += ["restarts", "zones", "links", "neighbours", "upkeep", "erasures", "backlogs", "stalled", "orisun"]
+MODULES = {
+    "large": "peers.large",
+    "orisun": "peers.orisun",
+    "backlogs": "readers.backlogs",
+    "stalled": "readers.stalled",
+    "erasures": "upkeep.erasures",
+}
 """Those that are not named as their tables."""
 SLOW_SYNCS = ["peers", "--slow-syncs", "--only", "conditions", "decisions"]
 RELEASE = TARGET / "dist/tidemark"
