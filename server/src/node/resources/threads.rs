@@ -122,7 +122,7 @@ impl ConsensusThreads {
         let (handle, consensus) = Consensus::start(threads).map_err(StartError::Threads)?;
         let background = Builder::new_current_thread()
             .thread_name("tidemark-copy")
-            .on_thread_start(|| platform::lower_thread_priority(BACKGROUND_NICENESS))
+            .on_thread_start(platform::priority_lowerer(BACKGROUND_NICENESS))
             .build()
             .map_err(StartError::Threads)?;
         Ok(Self { handle, runtimes: Some(Runtimes { consensus, background }) })
