@@ -28,6 +28,11 @@ const BYTES_MAX: usize = 1_024;
 const RUNNING_MAX: usize = 2;
 const WAITING_MAX: usize = 64;
 
+/// Hashes in a row that have the priority of other requests, after which one per `PROMPT_HASH_EVERY` has. That rate takes a few
+/// percent of one core.
+const PROMPT_HASHES_MAX: NonZeroU32 = NonZeroU32::new(20).expect("it is not 0");
+const PROMPT_HASH_EVERY: Duration = Duration::from_secs(1);
+
 /// Failures for one user from one address, after which there is one attempt per `ATTEMPT_EVERY`.
 const FAILURES_MAX: NonZeroU32 = NonZeroU32::new(5).expect("it is not 0");
 const ATTEMPT_EVERY: Duration = Duration::from_secs(10);
@@ -43,6 +48,7 @@ pub(super) struct Passwords {
     environment: Environment,
     admitted: Arc<Semaphore>,
     running: Arc<Semaphore>,
+    prompt_hashes: RateLimiter,
     /// By the hash of the name, which may be a password.
     failures: Cache<([u8; 32], Option<IpAddr>), Arc<RateLimiter>>,
     /// Without this, a stranger who tries a new name each time keeps the cores and all places in the queue busy.
@@ -57,10 +63,14 @@ struct HostFailures {
 impl Passwords {
     pub(super) fn new(environment: Environment) -> Self {
         let (admitted, running) = (Semaphore::new(RUNNING_MAX + WAITING_MAX), Semaphore::new(RUNNING_MAX));
+        let quota =
+            Quota::with_period(PROMPT_HASH_EVERY).expect("it is not 0").allow_burst(PROMPT_HASHES_MAX);
+        let prompt_hashes = rate_limiter(quota, &environment);
         Self {
             environment,
             admitted: admitted.into(),
             running: running.into(),
+            prompt_hashes,
             failures: Cache::new(GUESSERS_MAX),
             hosts: Cache::new(GUESSERS_MAX),
         }
@@ -87,6 +97,16 @@ impl Passwords {
         unless_paused().map(|()| turn)
     }
 
+    /// Runs a `job` that hashes a password. A flood of hashes gives way to all other work. The occasional one does not, because
+    /// an administrator must be able to log in to a node whose processors are busy.
+    async fn run<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> T {
+        if self.prompt_hashes.check().is_ok() {
+            self.environment.blocking(job).await
+        } else {
+            self.environment.background(job).await
+        }
+    }
+
     fn note_failure(&self, host: Option<IpAddr>) {
         let new = || {
             let quota =
@@ -108,7 +128,7 @@ impl AccessControl {
             return Err(ApiError::invalid("password", format!("must have {BYTES_MIN} to {BYTES_MAX} bytes")));
         }
         let turn = self.passwords.turn().await?;
-        let hashed = self.environment.background(move || (hash(&password), turn)).await.0;
+        let hashed = self.passwords.run(move || (hash(&password), turn)).await.0;
         hashed.ok_or_else(|| ApiError::Internal { what: "hash a password".to_owned() })
     }
 
@@ -135,13 +155,15 @@ impl AccessControl {
         }
         let (db, name, passwords, host) =
             (self.raft.database(), user.to_owned(), Arc::clone(&self.passwords), pass.host);
-        let checked = environment.background(move || {
+        let checked = self.passwords.run(move || {
             let _turn = turn;
             let (user, stored) = (rows::user(&*db, &name)?, credentials::password_hash(&*db, &name)?);
             let is_right =
                 matches(stored.as_ref(), &password) && user.as_ref().is_some_and(|user| !user.disabled);
-            // Here, so that it also counts if the caller hangs up.
-            if !is_right {
+            // Here, so that the result also counts if the caller hangs up.
+            if is_right {
+                passwords.failures.remove(&guesser);
+            } else {
                 passwords.note_failure(host);
             }
             Ok((user.map(|user| user.name), stored.filter(|_| is_right)))
@@ -149,7 +171,6 @@ impl AccessControl {
         match checked.await.map_err(|fault| errors::fault(&fault))? {
             (_, Some(stored)) => {
                 count("succeeded");
-                failures.remove(&guesser);
                 Ok(stored)
             }
             // A name that is no user's is not recorded: people type passwords there.
@@ -190,7 +211,67 @@ fn matches(stored: Option<&Verifier>, password: &SecretString) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use futures::future::BoxFuture;
+    use tidemark_raft::environment::{Clock, Executor};
+
     use super::*;
+    use crate::{
+        config::{Address, Config, Engine},
+        node::Node,
+    };
+
+    /// Has a clock that the test sets, runs each job at once, and counts those of low priority.
+    #[derive(Default)]
+    struct Machine {
+        now: Mutex<Duration>,
+        background_jobs: Mutex<u32>,
+    }
+
+    impl Clock for Machine {
+        fn wall_ms(&self) -> u64 {
+            0
+        }
+
+        fn monotonic(&self) -> Duration {
+            *self.now.lock()
+        }
+    }
+
+    impl Executor for Machine {
+        fn spawn(&self, _task: BoxFuture<'static, ()>) {
+            unreachable!("a hash needs no task")
+        }
+
+        fn spawn_blocking(&self, job: Box<dyn FnOnce() + Send>) {
+            job();
+        }
+
+        fn spawn_background(&self, job: Box<dyn FnOnce() + Send>) {
+            *self.background_jobs.lock() += 1;
+            job();
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn only_a_flood_of_hashes_gives_way_to_other_work() {
+        let listen = Address::new("127.0.0.1", 0);
+        let node = Node::start(Config { engine: Engine::Memory, listen, ..Config::default() }).await.unwrap();
+        let (_, of_node) = node.api().raft_and_environment();
+        let machine = Arc::<Machine>::default();
+        let passwords =
+            Passwords::new(Environment { clock: machine.clone(), executor: machine.clone(), ..of_node });
+        let in_background_of = async |hashes: u32| {
+            for _ in 0..hashes {
+                passwords.run(|| ()).await;
+            }
+            std::mem::take(&mut *machine.background_jobs.lock())
+        };
+
+        assert_eq!(in_background_of(20).await, 0);
+        assert_eq!(in_background_of(100).await, 100);
+        *machine.now.lock() += Duration::from_secs(3);
+        assert_eq!(in_background_of(100).await, 97);
+    }
 
     #[test]
     fn a_hash_has_the_written_parameters_and_fits_only_its_password() {
