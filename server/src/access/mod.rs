@@ -121,7 +121,7 @@ pub(crate) struct AccessControl {
     /// When the latest barrier began that succeeded.
     barrier: Mutex<Option<Instant>>,
     issuer: Option<Arc<Issuer>>,
-    passwords: Arc<Passwords>,
+    passwords: Passwords,
     checked_passwords: CheckedPasswords,
     refusals: Refusals,
     client_certificates: ClientCertificates,
@@ -151,7 +151,7 @@ impl AccessControl {
             issuer: options.oidc.clone().map(|oidc| {
                 Issuer::start(oidc, audience_claim, options.oidc_ca.clone(), environment.clone())
             }),
-            passwords: Arc::new(Passwords::new(environment.clone())),
+            passwords: Passwords::new(environment.clone()),
             checked_passwords: CheckedPasswords::new(),
             environment,
             options,

@@ -44,13 +44,15 @@ const HOST_FAILURE_EVERY: Duration = Duration::from_secs(2);
 /// Addresses, and pairs of a user and an address, whose failures are remembered.
 const GUESSERS_MAX: usize = 10_000;
 
+/// The hash of a user's name, which may be a password, and the address that tries it.
+type Guesser = ([u8; 32], Option<IpAddr>);
+
 pub(super) struct Passwords {
     environment: Environment,
     admitted: Arc<Semaphore>,
     running: Arc<Semaphore>,
     prompt_hashes: RateLimiter,
-    /// By the hash of the name, which may be a password.
-    failures: Cache<([u8; 32], Option<IpAddr>), Arc<RateLimiter>>,
+    failures: Cache<Guesser, Arc<RateLimiter>>,
     /// Without this, a stranger who tries a new name each time keeps the cores and all places in the queue busy.
     hosts: Cache<Option<IpAddr>, Arc<HostFailures>>,
 }
@@ -134,57 +136,66 @@ impl AccessControl {
 
     /// The stored hash of the password of `user`, if `password` is that one. Unknown and disabled users cost as much.
     pub(crate) async fn check_password(
-        &self,
+        self: &Arc<Self>,
         user: &str,
         password: SecretString,
         pass: &Pass,
     ) -> Result<Verifier, ApiError> {
-        let count = |result| _ = self.logins_total.get_or_create(&[("result", result)]).inc();
-        let Passwords { environment, failures, .. } = &*self.passwords;
-        let turn = self.passwords.turn_of(pass.host).await.inspect_err(|_| count("throttled"))?;
+        let Passwords { environment, failures, .. } = &self.passwords;
+        let turn = self.passwords.turn_of(pass.host).await.inspect_err(|_| self.count_login("throttled"))?;
         let guesser = (*blake3::hash(user.as_bytes()).as_bytes(), pass.host);
         let quota = Quota::with_period(ATTEMPT_EVERY).expect("it is not 0").allow_burst(FAILURES_MAX);
         let attempts = failures
             .get_or_insert_with(&guesser, || Ok::<_, ApiError>(Arc::new(rate_limiter(quota, environment))))?;
         if attempts.check().is_err() {
-            count("throttled");
+            self.count_login("throttled");
             return Err(over(
                 "wrong passwords in a row; then one attempt in 10 s",
                 FAILURES_MAX.get().into(),
             ));
         }
-        let (db, name, passwords, host) =
-            (self.raft.database(), user.to_owned(), Arc::clone(&self.passwords), pass.host);
+        let db = self.raft.database();
+        let access = Arc::downgrade(self);
+        let name = user.to_owned();
         let checked = self.passwords.run(move || {
             let _turn = turn;
-            let (user, stored) = (rows::user(&*db, &name)?, credentials::password_hash(&*db, &name)?);
+            let user = rows::user(&*db, &name)?;
+            let stored = credentials::password_hash(&*db, &name)?;
+            // The hash must not keep the directory of a node that stops locked.
+            drop(db);
             let is_right =
                 matches(stored.as_ref(), &password) && user.as_ref().is_some_and(|user| !user.disabled);
-            // Here, so that the result also counts if the caller hangs up.
-            if is_right {
-                passwords.failures.remove(&guesser);
-            } else {
-                passwords.note_failure(host);
+            // Here, so that the result is also noted if the caller hangs up.
+            match access.upgrade() {
+                Some(access) if is_right => access.note_right_password(guesser),
+                Some(access) => access.note_wrong_password(guesser, user.map(|user| user.name)),
+                None => {}
             }
-            Ok((user.map(|user| user.name), stored.filter(|_| is_right)))
+            Ok(stored.filter(|_| is_right))
         });
-        match checked.await.map_err(|fault| errors::fault(&fault))? {
-            (_, Some(stored)) => {
-                count("succeeded");
-                Ok(stored)
-            }
-            // A name that is no user's is not recorded: people type passwords there.
-            (known, None) => {
-                count("failed");
-                self.record(Record {
-                    event_type: "LogInFailed",
-                    by: known.unwrap_or_default(),
-                    host: pass.host(),
-                    ..Record::default()
-                });
-                Err(Unknown::Invalid.into())
-            }
-        }
+        let stored = checked.await.map_err(|fault| errors::fault(&fault))?;
+        stored.ok_or_else(|| Unknown::Invalid.into())
+    }
+
+    fn note_right_password(&self, guesser: Guesser) {
+        self.count_login("succeeded");
+        self.passwords.failures.remove(&guesser);
+    }
+
+    /// `user` is absent if the name is no user's. Such a name is not recorded, because people type passwords there.
+    fn note_wrong_password(&self, (_, host): Guesser, user: Option<String>) {
+        self.count_login("failed");
+        self.passwords.note_failure(host);
+        self.record(Record {
+            event_type: "LogInFailed",
+            by: user.unwrap_or_default(),
+            host: host.map(|host| host.to_string()).unwrap_or_default(),
+            ..Record::default()
+        });
+    }
+
+    fn count_login(&self, result: &'static str) {
+        self.logins_total.get_or_create(&[("result", result)]).inc();
     }
 }
 

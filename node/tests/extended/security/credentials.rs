@@ -1,6 +1,6 @@
 //! Passwords, sessions, tokens and `admin.token`, and the changes of users and roles.
 
-use std::{os::unix::fs::PermissionsExt, time::Duration};
+use std::os::unix::fs::PermissionsExt;
 
 use tidemark_proto::v1::{AccessRole, LogInRequest, SetPasswordRequest, access_client::AccessClient};
 
@@ -98,22 +98,6 @@ async fn guessing_is_slowed_down_for_its_address_only() {
         "{hashed}: {paused}"
     );
     from([127, 0, 0, 3]).log_in(attempt(PASSWORD)).await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_right_password_is_no_guess_when_its_caller_hangs_up() {
-    let secured = Secured::start(1, |_| {}).await;
-    secured.user("anna", &[]).await;
-    secured.admin.set_password(password("anna", PASSWORD, "")).await.unwrap();
-    let mut service = AccessClient::new(secured.channel(0));
-    let attempt = LogInRequest { user: "anna".into(), password: PASSWORD.into() };
-    for _ in 0..12 {
-        // Long enough for the request to arrive, and shorter than a hash takes.
-        let patience = Duration::from_millis(20);
-        let _ = tokio::time::timeout(patience, service.log_in(attempt.clone())).await;
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    service.log_in(attempt).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

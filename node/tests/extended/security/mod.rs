@@ -8,6 +8,7 @@ mod files;
 mod jwts;
 mod limits;
 mod lists;
+mod logins;
 mod permissions;
 #[cfg(feature = "console")]
 mod planted;
