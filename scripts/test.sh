@@ -16,6 +16,8 @@ target=${CARGO_TARGET_DIR:-target}
 everything=(--locked --workspace --features "full,seeded-faults")
 # openraft's validation of its own state would take a third of the simulator's time. The tier `test` has it.
 everything+=(--config profile.dev.package.validit.debug-assertions=false)
+# The long tests of these tiers save more time with optimised libraries than their compilation takes.
+everything+=(--config 'build.rustc-workspace-wrapper="scripts/setup/optimising-rustc.sh"')
 # Without unit tests, for which each crate is compiled a second time.
 first_tests=(--locked --workspace --test suite --test integration)
 [ "${PORTABLE:-}" != yes ] || first_tests+=(--features portable)
