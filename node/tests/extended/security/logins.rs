@@ -26,14 +26,16 @@ async fn the_occasional_password_is_not_left_to_a_thread_of_low_priority() {
 async fn with_anna() -> Secured {
     let secured = Secured::start(1, |_| {}).await;
     secured.user("anna", &[]).await;
-    secured.admin.set_password(password("anna", PASSWORD, "")).await.unwrap();
+    secured.admin.set_password(password("anna", PASSWORD, "")).await.expect("the password is set");
     secured
 }
 
 async fn logins(secured: &Secured, result: &str) -> u64 {
-    let page = secured.cluster.nodes[0].as_ref().unwrap().metrics().text().await.unwrap();
+    let node = secured.cluster.nodes[0].as_ref().expect("it runs");
+    let page = node.metrics().text().await.expect("a page");
     let name = format!("tidemark_logins_total{{result=\"{result}\"}} ");
-    page.lines().find_map(|line| line.strip_prefix(&name)).unwrap().parse().unwrap()
+    let value = page.lines().find_map(|line| line.strip_prefix(&name));
+    value.expect("the page has the counter").parse().expect("a number")
 }
 
 /// Logs in as anna and hangs up, until the node has counted `wanted` such logins with this `result`. How long a request takes to
