@@ -118,12 +118,7 @@ async fn a_node_that_was_down_while_the_log_was_cut_catches_up_through_a_snapsho
     assert_eq!(read, expected(number));
     let compared = client.compare_replicas(PATIENCE).await.expect("all replicas answer");
     assert!(compared.equal, "{compared:?}");
-    let metrics = cluster.nodes[away].as_ref().expect("it runs").metrics().text().await.expect("readable");
-    let none = "tidemark_raft_snapshots_received_total 0\n";
-    assert!(
-        metrics.contains("tidemark_raft_snapshots_received_total ") && !metrics.contains(none),
-        "{metrics}"
-    );
+    assert!(cluster.metric(away, "tidemark_raft_snapshots_received_total").await > 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -131,9 +126,8 @@ async fn a_queue_that_stays_full_is_a_typed_error_and_nothing_of_it_is_stored() 
     // Two requests wait for others to share their entry with, and two for their place in the queue: others find it full.
     let (mut cluster, raw) = holding_saves(|config| config.limits.queue_requests = 2).await;
     let waiting = save_at_once(&raw, 0..4, HOUR);
-    let node = cluster.nodes[0].as_ref().expect("it runs");
     wait_until("four saves take all places", async || {
-        node.metrics().text().await.expect("readable").contains("\ntidemark_queued_requests 4\n")
+        cluster.metric(0, "tidemark_queued_requests").await == 4
     })
     .await;
     // On a busy machine, a save's time can be up before it has reached the queue.
@@ -167,11 +161,8 @@ async fn a_repeat_that_expires_behind_its_first_attempt_has_an_unknown_outcome()
     let send_all =
         |timeout| saves.iter().map(|save| send(&raw, save.clone(), timeout)).collect::<JoinSet<_>>();
     let first = send_all(HOUR);
-    let node = cluster.nodes[0].as_ref().expect("it runs");
-    wait_until("both saves are queued", async || {
-        node.metrics().text().await.expect("readable").contains("\ntidemark_queued_requests 2\n")
-    })
-    .await;
+    wait_until("both saves are queued", async || cluster.metric(0, "tidemark_queued_requests").await == 2)
+        .await;
     wait_until("both repeats have an unknown outcome", async || {
         let repeats = send_all(Duration::from_secs(1)).join_all().await;
         repeats.iter().all(|repeat| matches!(repeat, Err(ApiError::OutcomeUnknown { .. })))

@@ -29,12 +29,6 @@ fn counts(list: &v1::ListEventTypesResponse) -> Vec<String> {
     list.types.iter().map(|summary| format!("{} {}", summary.name, summary.events)).collect()
 }
 
-async fn metric(cluster: &Cluster, name: &str) -> u64 {
-    let page = cluster.nodes[0].as_ref().expect("it runs").metrics().text().await.expect("a page");
-    let value = page.lines().find_map(|line| line.strip_prefix(&format!("tidemark_type_list_{name} ")));
-    value.expect("it is there").parse().expect("a number")
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_list_reads_only_new_events_and_a_token_continues_on_another_node() {
     let cluster = Cluster::start(2, |_| {}).await;
@@ -42,12 +36,12 @@ async fn a_second_list_reads_only_new_events_and_a_token_continues_on_another_no
     create(&clients[0], boundary("shop")).await;
     let events = |count| (0..count).map(|n| (format!("T/{}", n % 3), json!({"n": n})));
     save(&clients[1], events(1_500)).await;
-    assert_eq!(metric(&cluster, "events_total").await, 0, "appends count nothing");
+    assert_eq!(cluster.metric(0, "tidemark_type_list_events_total").await, 0, "appends count nothing");
     let list = async |node: usize, request| clients[node].list_event_types(request, |_| {}).await;
     assert_eq!(counts(&list(0, request()).await.unwrap()), ["T/0 500", "T/1 500", "T/2 500"]);
     save(&clients[1], events(1_000)).await;
     assert_eq!(counts(&list(0, request()).await.unwrap()), ["T/0 834", "T/1 833", "T/2 833"]);
-    assert_eq!(metric(&cluster, "events_total").await, 2_500);
+    assert_eq!(cluster.metric(0, "tidemark_type_list_events_total").await, 2_500);
 
     let (mut generated, mut page) =
         (EventTypesClient::new(clients[0].channel()), v1::ListEventTypesResponse::default());
@@ -74,7 +68,10 @@ async fn erasure_and_deletion_free_the_names_and_retention_needs_a_fresh_count()
         Vec::from_iter(ok(&format!("type list shop {flags}")).await.split_whitespace()).join(" ")
     };
     let freed = async || {
-        wait_until("the names are freed", async || metric(&cluster, "memory_bytes").await == 0).await
+        wait_until("the names are freed", async || {
+            cluster.metric(0, "tidemark_type_list_memory_bytes").await == 0
+        })
+        .await
     };
     let client = cluster.client(0).await;
     create(&client, boundary("shop")).await;
@@ -84,7 +81,7 @@ async fn erasure_and_deletion_free_the_names_and_retention_needs_a_fresh_count()
         list("").await,
         "type events schemas fields Closed 1 - poll string Voted 1 - by.ann boolean, poll number"
     );
-    assert!(metric(&cluster, "memory_bytes").await > 0);
+    assert!(cluster.metric(0, "tidemark_type_list_memory_bytes").await > 0);
 
     ok("erase shop poll=1 --fields by --reference ticket --yes").await;
     freed().await;

@@ -155,6 +155,15 @@ impl Cluster {
         Client::connect(options).await.expect("the node answers")
     }
 
+    /// The value of a node's counter or gauge. `series` is its name with its labels, as the page of metrics spells them.
+    pub async fn metric(&self, index: usize, series: &str) -> u64 {
+        let node = self.nodes[index].as_ref().expect("the node runs");
+        let page = node.metrics().text().await.expect("the node writes its metrics");
+        let value = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
+        let value = value.unwrap_or_else(|| panic!("the metrics lack {series}:\n{page}"));
+        value.parse().expect("the value is a whole number")
+    }
+
     /// The index of the leader, once there is one.
     pub async fn leader(&self) -> usize {
         let client = self.client(self.nodes.iter().position(Option::is_some).expect("a node runs")).await;

@@ -31,11 +31,7 @@ async fn with_anna() -> Secured {
 }
 
 async fn logins(secured: &Secured, result: &str) -> u64 {
-    let node = secured.cluster.nodes[0].as_ref().expect("it runs");
-    let page = node.metrics().text().await.expect("a page");
-    let name = format!("tidemark_logins_total{{result=\"{result}\"}} ");
-    let value = page.lines().find_map(|line| line.strip_prefix(&name));
-    value.expect("the page has the counter").parse().expect("a number")
+    secured.cluster.metric(0, &format!("tidemark_logins_total{{result=\"{result}\"}}")).await
 }
 
 /// Logs in as anna and hangs up, until the node has counted `wanted` such logins with this `result`. How long a request takes to
