@@ -103,7 +103,9 @@ pub struct Node {
     dialer: Dialer,
     metrics_address: Option<SocketAddr>,
     readiness: watch::Sender<Readiness>,
+    /// Closes the ports for clients and metrics.
     listeners: CancellationToken,
+    peer_listener: CancellationToken,
     served: watch::Receiver<Option<String>>,
     clients: Mutex<Option<JoinHandle<()>>>,
     supervisor: Supervisor,
@@ -307,6 +309,7 @@ impl Node {
         }
 
         let listeners = CancellationToken::new();
+        let peer_listener = CancellationToken::new();
         let metrics_address = metrics_listener.map(|listener| {
             let address = listener.address();
             tracing::info!(%address, "serving metrics");
@@ -338,7 +341,7 @@ impl Node {
                 raft.clone(),
                 grpc,
                 listener,
-                listeners.clone(),
+                peer_listener.clone(),
                 ended.clone(),
             )));
         }
@@ -366,6 +369,7 @@ impl Node {
             metrics_address,
             readiness,
             listeners,
+            peer_listener,
             served,
             clients: Mutex::new(Some(clients)),
             supervisor,
@@ -465,7 +469,8 @@ impl Node {
     async fn stop(&self) {
         // Before the directory is unlocked: the next node writes its own.
         drop(self.admin_token.lock().take());
-        // Without a quorum the leases cannot be released, so they expire, and the last records of the audit are lost.
+        // Without a quorum the leases cannot be released, so they expire. The audit is flushed now as well as at the end, because
+        // the quorum may be gone by then if other members stop too.
         let last_writes = futures::future::join(self.leases.release_all(), self.api.access().flush_audit());
         let _ = tokio::time::timeout(RELEASE_TIMEOUT, last_writes).await;
         let (_handover, ()) =
@@ -479,6 +484,11 @@ impl Node {
         {
             tracing::warn!("closing the connections that clients still hold");
         }
+        // The last answers have added records. The port for members is still open, so that this node knows the leader to send them to.
+        if tokio::time::timeout(LAST_RECORDS_TIMEOUT, self.api.access().flush_audit()).await.is_err() {
+            tracing::warn!("no leader has confirmed the last records of the audit in time; they may be lost");
+        }
+        self.peer_listener.cancel();
         let raft = self.raft.clone();
         let consensus = self.consensus.lock().take();
         let Some(consensus) = consensus else { return };
@@ -517,6 +527,7 @@ impl Drop for Node {
     fn drop(&mut self) {
         drop(self.admin_token.lock().take());
         self.listeners.cancel();
+        self.peer_listener.cancel();
         self.client_tasks.stop();
         self.executor.stop();
         drop(self.consensus.lock().take());
@@ -530,6 +541,9 @@ impl Drop for Node {
 
 /// How long a node that stops waits for clients to take their last answers.
 const LAST_ANSWERS_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a node that stops tries to save the records of the audit that its last answers have added.
+const LAST_RECORDS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a node that stops tries to give its leases back.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);

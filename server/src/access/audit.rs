@@ -1,6 +1,12 @@
 //! Saves the records of the audit into `tidemark_audit`, once a second. No request waits for that.
 
-use std::{collections::BTreeMap, mem::take, num::NonZeroU64, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    mem::take,
+    num::NonZeroU64,
+    sync::Arc,
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use prost::Message;
@@ -120,6 +126,8 @@ pub(super) struct Audit {
     uses: Mutex<Records>,
     has_records: Notify,
     has_uses: Notify,
+    /// Appends of records that have no final answer yet, the oldest first. Whoever saves holds this lock.
+    unsettled: tokio::sync::Mutex<VecDeque<WriteRequest>>,
 }
 
 impl Audit {
@@ -156,21 +164,27 @@ impl AccessControl {
                 self.save_all(records).await;
             }
         };
-        let Audit { records, uses, has_records, has_uses } = &self.audit;
+        let Audit { records, uses, has_records, has_uses, .. } = &self.audit;
         futures::join!(write(records, has_records, SAVE_EVERY), write(uses, has_uses, USES_EVERY));
     }
 
-    /// Saves what waits, for a node that stops.
+    /// Saves what waits, for a node that stops. Without a quorum it does not end.
     pub(crate) async fn flush_audit(&self) {
         self.save_all(&self.audit.records).await;
         self.save_all(&self.audit.uses).await;
     }
 
+    /// Saves `records`. If the call is cancelled, the next one repeats its appends with the same idempotency keys, so that no
+    /// record is lost or saved twice.
     async fn save_all(&self, records: &Mutex<Records>) {
+        let mut unsettled = self.audit.unsettled.lock().await;
         let all = records.lock().take();
-        for part in all.chunks(RECORDS_PER_SAVE) {
-            let request = WriteRequest::Append(Arc::new(self.request(part)));
-            while !self.is_settled(request.clone()).await {
+        let appends = all.chunks(RECORDS_PER_SAVE).map(|part| Arc::new(self.request(part)));
+        unsettled.extend(appends.map(WriteRequest::Append));
+        while let Some(request) = unsettled.front() {
+            if self.is_settled(request.clone()).await {
+                unsettled.pop_front();
+            } else {
                 sleep(SAVE_EVERY).await;
             }
         }
@@ -236,7 +250,38 @@ impl AccessControl {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+    use tidemark_proto::v1;
+
     use super::*;
+    use crate::{
+        config::{Address, Config, Engine},
+        node::Node,
+    };
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_save_that_is_cancelled_neither_loses_nor_repeats_a_record() {
+        let listen = Address::new("127.0.0.1", 0);
+        let node = Node::start(Config { engine: Engine::Memory, listen, ..Config::default() }).await.unwrap();
+        node.recovered().await;
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let level = v1::SetAccessRequest { audit: v1::AuditLevel::Changes.into(), ..Default::default() };
+        node.api().set_access(level, deadline).await.unwrap();
+        let access = node.api().access();
+        access.refresh().await.unwrap();
+        let records = RECORDS_PER_SAVE + 1;
+        for name in 0..records {
+            access.record(Record { event_type: "Changed", name: name.to_string(), ..Record::default() });
+        }
+
+        // This submits the first of two appends, and does not wait for its answer.
+        access.flush_audit().now_or_never();
+        access.flush_audit().await;
+
+        let read =
+            v1::GetEventsRequest { boundary: AUDIT_BOUNDARY.into(), count: 2_000, ..Default::default() };
+        assert_eq!(node.api().get_events(read, deadline).await.unwrap().events.len(), records);
+    }
 
     #[test]
     fn a_flood_of_refusals_is_counted_and_leaves_room_for_changes() {

@@ -17,6 +17,7 @@ mod recipes;
 mod revocation;
 mod secrets;
 mod seeded_faults;
+mod stops;
 mod tls;
 
 use std::path::PathBuf;

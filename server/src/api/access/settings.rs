@@ -39,7 +39,7 @@ impl Api {
         Ok(v1::GetAccessResponse { mode: state.mode().into(), audit: state.audit().into(), nodes })
     }
 
-    pub(in crate::api) async fn set_access(
+    pub(crate) async fn set_access(
         &self,
         request: v1::SetAccessRequest,
         deadline: Instant,
