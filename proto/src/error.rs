@@ -522,6 +522,12 @@ impl std::fmt::Display for Shown<'_> {
 /// The name of the limit when a boundary holds as much as its quota allows.
 pub const QUOTA_STORED_BYTES_LIMIT: &str = "quota.stored_bytes";
 
+/// The name of the limit when one address has tried too many wrong passwords for one user.
+pub const WRONG_PASSWORDS_LIMIT: &str = "wrong passwords in a row; then one attempt in 10 s";
+
+/// The name of the limit when too many logins from one address have failed, whatever their users.
+pub const FAILED_LOGINS_LIMIT: &str = "failed logins from this address; wait 2 s";
+
 /// A limit, its value, and the value found.
 struct Exceeded<'a>(&'a str, u64, u64);
 
@@ -542,6 +548,14 @@ impl std::fmt::Display for Exceeded<'_> {
             (QUOTA_STORED_BYTES_LIMIT, _) => write!(
                 f,
                 "the boundary holds {actual} bytes, and its {limit} is {maximum}; `tidemark boundary quota` raises it"
+            ),
+            (WRONG_PASSWORDS_LIMIT, _) => write!(
+                f,
+                "this address has tried {maximum} wrong passwords in a row for this user; wait 10 s, then try again"
+            ),
+            (FAILED_LOGINS_LIMIT, _) => write!(
+                f,
+                "there were more than {maximum} failed logins from this address; wait 2 s, then try again"
             ),
             _ if limit.starts_with("quota.") => write!(
                 f,

@@ -62,7 +62,8 @@ pub use causes::with_causes;
 pub use cluster_identity::ClusterIdentity;
 #[cfg(feature = "grpc")]
 pub use error::{
-    ApiError, LeaderHint, LimitKind, MIN_FREE_BYTES_LIMIT, QUOTA_STORED_BYTES_LIMIT, Retry, UnknownCause,
+    ApiError, FAILED_LOGINS_LIMIT, LeaderHint, LimitKind, MIN_FREE_BYTES_LIMIT, QUOTA_STORED_BYTES_LIMIT,
+    Retry, UnknownCause, WRONG_PASSWORDS_LIMIT,
 };
 #[cfg(feature = "grpc")]
 pub use in_process::Dialer;

@@ -10,7 +10,7 @@ use governor::Quota;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use secrecy::{ExposeSecret, SecretString};
-use tidemark_proto::{ApiError, LimitKind};
+use tidemark_proto::{ApiError, FAILED_LOGINS_LIMIT, LimitKind, WRONG_PASSWORDS_LIMIT};
 use tidemark_raft::environment::Environment;
 use tidemark_state_machine::access::{Verifier, rows};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -89,7 +89,7 @@ impl Passwords {
     async fn turn_of(&self, host: Option<IpAddr>) -> Result<[OwnedSemaphorePermit; 2], ApiError> {
         let unless_paused = || match self.hosts.get(&host) {
             Some(failures) if self.environment.clock.monotonic() < *failures.paused_until.lock() => {
-                Err(over("failed logins from this address; wait 2 s", HOST_FAILURES_MAX.get().into()))
+                Err(over(FAILED_LOGINS_LIMIT, HOST_FAILURES_MAX.get().into()))
             }
             _ => Ok(()),
         };
@@ -149,10 +149,7 @@ impl AccessControl {
             .get_or_insert_with(&guesser, || Ok::<_, ApiError>(Arc::new(rate_limiter(quota, environment))))?;
         if attempts.check().is_err() {
             self.count_login("throttled");
-            return Err(over(
-                "wrong passwords in a row; then one attempt in 10 s",
-                FAILURES_MAX.get().into(),
-            ));
+            return Err(over(WRONG_PASSWORDS_LIMIT, FAILURES_MAX.get().into()));
         }
         let db = self.raft.database();
         let access = Arc::downgrade(self);

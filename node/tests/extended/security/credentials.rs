@@ -80,11 +80,16 @@ async fn guessing_is_slowed_down_for_its_address_only() {
         );
     }
     // One attempt comes back every ten seconds, and a slow machine may have taken that long.
-    let mut codes = Vec::new();
+    let mut errors = Vec::new();
     for _ in 0..4 {
-        codes.push(guesser.log_in(attempt("a guess")).await.unwrap_err().code());
+        errors.push(guesser.log_in(attempt("a guess")).await.unwrap_err());
     }
-    assert!(codes.contains(&tonic::Code::ResourceExhausted), "{codes:?}");
+    let throttled = errors.iter().find(|error| error.code() == tonic::Code::ResourceExhausted);
+    assert_eq!(
+        throttled.map(tonic::Status::message),
+        Some("this address has tried 5 wrong passwords in a row for this user; wait 10 s, then try again"),
+        "{errors:?}"
+    );
     let (mut guesser, mut hashed) = (from([127, 0, 0, 4]), 0);
     let guess = |number: u32| LogInRequest { user: format!("user{number}"), password: PASSWORD.into() };
     let paused = loop {
@@ -93,9 +98,10 @@ async fn guessing_is_slowed_down_for_its_address_only() {
             other => break other,
         }
     };
-    assert!(
-        hashed >= 20 && paused.message().contains("failed logins from this address"),
-        "{hashed}: {paused}"
+    assert!(hashed >= 20, "{hashed}: {paused}");
+    assert_eq!(
+        paused.message(),
+        "there were more than 20 failed logins from this address; wait 2 s, then try again"
     );
     from([127, 0, 0, 3]).log_in(attempt(PASSWORD)).await.unwrap();
 }
