@@ -1,10 +1,10 @@
 //! Keeps a member that is down from flooding the log: openraft warns of every heartbeat and every retry that fails.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, fmt::Debug, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use tracing::{Event, Level, Subscriber, callsite::Identifier};
+use tracing::{Event, Level, Subscriber, callsite::Identifier, field::Field};
 use tracing_subscriber::{Layer, layer::Context};
 
 /// One place in openraft's code warns at most once in this time.
@@ -18,6 +18,18 @@ const REPLACED: [(&str, Level); 4] = [
     ("openraft::core::heartbeat::failure_log", Level::WARN),
 ];
 
+/// Whether `event` is the error that openraft logs for each call that is under way when a node stops in order.
+fn is_about_a_stop_in_order(event: &Event<'_>) -> bool {
+    let metadata = event.metadata();
+    if *metadata.level() != Level::ERROR || !metadata.target().starts_with("openraft::raft::") {
+        return false;
+    }
+    let mut message = String::new();
+    event.record(&mut |_: &Field, value: &dyn Debug| message = format!("{value:?}"));
+    // The second kind names no cause. It follows a line that does.
+    message.ends_with(": raft stopped") || message.starts_with("failed to receive from RaftCore")
+}
+
 /// Drops the warnings of openraft that are replaced, or that come too soon after one from the same place.
 #[derive(Debug, Default)]
 pub(super) struct Repeats {
@@ -28,6 +40,9 @@ impl<S: Subscriber> Layer<S> for Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let metadata = event.metadata();
         if REPLACED.contains(&(metadata.target(), *metadata.level())) {
+            return false;
+        }
+        if is_about_a_stop_in_order(event) {
             return false;
         }
         if *metadata.level() != Level::WARN || !metadata.target().starts_with("openraft") {
@@ -79,5 +94,20 @@ mod tests {
             tracing::warn!("the disk is nearly full");
         }
         assert_eq!(lines.load(Relaxed), 4);
+    }
+
+    #[test]
+    fn a_call_that_meets_a_stop_in_order_is_no_error_and_one_that_meets_a_fault_is() {
+        let lines = Arc::new(AtomicUsize::new(0));
+        let subscriber =
+            tracing_subscriber::registry().with(Repeats::default()).with(Count(Arc::clone(&lines)));
+        let _default = tracing::subscriber::set_default(subscriber);
+        let fail_with = |cause: &str| {
+            tracing::error!(target: "openraft::raft::raft_inner", "failed to send RaftMsg to RaftCore: Vote, error: {cause}");
+        };
+        fail_with("raft stopped");
+        assert_eq!(lines.load(Relaxed), 0);
+        fail_with("panicked");
+        assert_eq!(lines.load(Relaxed), 1);
     }
 }
