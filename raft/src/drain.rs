@@ -1,4 +1,4 @@
-//! Whether a member is out of service: because an operator drains it, or because it lacks its indexes (ADR 057).
+//! Whether a member is out of service: because an operator drains it, because it lacks its indexes (ADR 057), or because it stops.
 
 use std::sync::{
     OnceLock,
@@ -16,6 +16,7 @@ pub struct Drain {
     is_requested: AtomicBool,
     /// It builds the indexes that it lacks. On a full disk it does not, and takes clients, who may have to free space through it.
     is_building: AtomicBool,
+    is_stopping: AtomicBool,
     changed: Notify,
     lacks_indexes: watch::Sender<bool>,
     handovers: OnceLock<mpsc::Sender<oneshot::Sender<Handover>>>,
@@ -40,6 +41,16 @@ impl Drain {
     pub fn set(&self, is_on: bool) {
         self.is_requested.store(is_on, SeqCst);
         self.changed.notify_waiters();
+    }
+
+    /// From now on the member only follows a leader, through which it can make its last writes. It avoids leading, and refuses the
+    /// calls of other members that are not part of consensus.
+    pub fn set_stopping(&self) {
+        self.is_stopping.store(true, SeqCst);
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(SeqCst)
     }
 
     pub(crate) fn set_building(&self, is_building: bool) {
@@ -78,7 +89,7 @@ impl Drain {
 
     /// Whether it hands leadership over, and stands for election only if no other member wins.
     pub fn avoids_leading(&self) -> bool {
-        self.is_requested() || self.lacks_indexes()
+        self.is_requested() || self.lacks_indexes() || self.is_stopping()
     }
 
     /// Waits until the member drains, or does not.

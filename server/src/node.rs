@@ -461,6 +461,9 @@ impl Node {
         if tokio::time::timeout_at(deadline, self.stop()).await.is_err() {
             tracing::warn!("the shutdown took too long; the next start replays the log");
         }
+        if self.api.access().has_unsaved_audit() {
+            tracing::warn!("no leader has confirmed the last records of the audit in time; they may be lost");
+        }
         let last_export = self.last_export.lock().take();
         futures::future::OptionFuture::from(last_export).await;
         self.raft.storage_fault().map_or(Ok(()), Err)
@@ -476,18 +479,11 @@ impl Node {
         let (_handover, ()) =
             tokio::join!(self.raft.drain().prepare_handover(), self.api.forwarded_consumers_left());
         self.hand_over().await;
+        // Only now, or else consensus would begin a handover of its own.
+        self.raft.drain().set_stopping();
         self.client_tasks.stop();
         self.listeners.cancel();
-        let clients = self.clients.lock().take();
-        if let Some(clients) = clients
-            && tokio::time::timeout(LAST_ANSWERS_TIMEOUT, clients).await.is_err()
-        {
-            tracing::warn!("closing the connections that clients still hold");
-        }
-        // The last answers have added records. The port for members is still open, so that this node knows the leader to send them to.
-        if tokio::time::timeout(LAST_RECORDS_TIMEOUT, self.api.access().flush_audit()).await.is_err() {
-            tracing::warn!("no leader has confirmed the last records of the audit in time; they may be lost");
-        }
+        self.give_last_answers().await;
         self.peer_listener.cancel();
         let raft = self.raft.clone();
         let consensus = self.consensus.lock().take();
@@ -496,6 +492,22 @@ impl Node {
         let _ = consensus.run(async move { raft.shutdown().await }).await;
         self.executor.stop();
         consensus.end().await;
+    }
+
+    /// Waits for the requests in progress, and saves their records in the audit. The port for members must still be open, so that
+    /// this node knows the leader to send the records to.
+    async fn give_last_answers(&self) {
+        let access = self.api.access();
+        let clients = self.clients.lock().take();
+        let Some(clients) = clients else { return };
+        tokio::select! {
+            answered = tokio::time::timeout(LAST_ANSWERS_TIMEOUT, clients) => if answered.is_err() {
+                tracing::warn!("closing the connections that clients still hold");
+            },
+            never = access.keep_flushing_audit() => match never {},
+        }
+        // `close` warns of the records that are left.
+        let _ = tokio::time::timeout(LAST_RECORDS_TIMEOUT, access.close_audit()).await;
     }
 
     /// Gives leadership to the voter whose log reaches furthest, if there is another one.

@@ -336,7 +336,15 @@ impl<RT: AsyncRuntime> Service<RT> {
     }
 
     fn peer_handler(&self) -> Result<&Arc<dyn PeerHandler>, PeerError> {
+        self.refuse_if_stopping()?;
         self.peer_handler.get().ok_or_else(|| PeerError::Unavailable("the member is starting".to_owned()))
+    }
+
+    fn refuse_if_stopping(&self) -> Result<(), PeerError> {
+        if self.contacts.drain.is_stopping() {
+            return Err(PeerError::Unavailable("the member is stopping".to_owned()));
+        }
+        Ok(())
     }
 }
 
@@ -443,9 +451,12 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         request: peer::TransferLeaderRequest,
     ) -> Result<peer::TransferLeaderResponse, PeerError> {
         let request = messages::transfer_request_from::<RT>(request).map_err(malformed)?;
-        let problem = self.contacts.disks.known.lock().problem;
-        if let Some(problem) = problem.filter(|_| request.to_node_id() == self.raft.node_id()) {
-            return Err(PeerError::Unavailable(format!("the member cannot lead: {problem}")));
+        if request.to_node_id() == self.raft.node_id() {
+            self.refuse_if_stopping()?;
+            let problem = self.contacts.disks.known.lock().problem;
+            if let Some(problem) = problem {
+                return Err(PeerError::Unavailable(format!("the member cannot lead: {problem}")));
+            }
         }
         let answer = self.raft.handle_transfer_leader(request).await.map_err(|error| stopped(&error))?;
         Ok(messages::transfer_answer::<RT>(answer))

@@ -2,9 +2,13 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    convert::Infallible,
     mem::take,
     num::NonZeroU64,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
     time::Duration,
 };
 
@@ -12,7 +16,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use serde::Serialize;
 use tidemark_proto::{
-    Retry,
+    ApiError, Retry,
     record::{AuditLevel, StoredEvent},
 };
 use tidemark_state_machine::{
@@ -108,6 +112,10 @@ impl Records {
         }
     }
 
+    fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.lost == 0
+    }
+
     /// All records in the order in which they first happened, and then what was lost.
     fn take(&mut self) -> Vec<(Record, Tally)> {
         let Self { waiting, lost } = take(self);
@@ -128,9 +136,16 @@ pub(super) struct Audit {
     has_uses: Notify,
     /// Appends of records that have no final answer yet, the oldest first. Whoever saves holds this lock.
     unsettled: tokio::sync::Mutex<VecDeque<WriteRequest>>,
+    /// The node stops, and saves its last records.
+    is_closed: AtomicBool,
 }
 
 impl Audit {
+    /// Fails once a record of a call could no longer be saved.
+    pub(super) fn check_open(&self) -> Result<(), ApiError> {
+        if self.is_closed.load(SeqCst) { Err(ApiError::Stopping) } else { Ok(()) }
+    }
+
     pub(super) fn used(&self, caller: &Caller, need: &Need<'_>) {
         let has = |right: &&_| caller.may(**right, &need.boundary, need.name.as_deref());
         for right in need.rights().iter().filter(has) {
@@ -172,6 +187,28 @@ impl AccessControl {
     pub(crate) async fn flush_audit(&self) {
         self.save_all(&self.audit.records).await;
         self.save_all(&self.audit.uses).await;
+    }
+
+    /// Saves what waits once a second, for a node that stops and has ended its other tasks.
+    pub(crate) async fn keep_flushing_audit(&self) -> Infallible {
+        loop {
+            self.flush_audit().await;
+            sleep(SAVE_EVERY).await;
+        }
+    }
+
+    /// Turns all further calls away, and then saves the last records. Without a quorum it does not end.
+    pub(crate) async fn close_audit(&self) {
+        self.audit.is_closed.store(true, SeqCst);
+        self.flush_audit().await;
+    }
+
+    /// Whether there are records that no leader has confirmed.
+    pub(crate) fn has_unsaved_audit(&self) -> bool {
+        let is_settled = self.audit.unsettled.try_lock().is_ok_and(|unsettled| unsettled.is_empty());
+        let has_records = !self.audit.records.lock().is_empty();
+        let has_uses = !self.audit.uses.lock().is_empty();
+        !is_settled || has_records || has_uses
     }
 
     /// Saves `records`. If the call is cancelled, the next one repeats its appends with the same idempotency keys, so that no
@@ -276,6 +313,7 @@ mod tests {
 
         // This submits the first of two appends, and does not wait for its answer.
         access.flush_audit().now_or_never();
+        assert!(access.has_unsaved_audit());
         access.flush_audit().await;
 
         let read =

@@ -170,6 +170,7 @@ impl Pass {
 
     /// Records a verdict that stands.
     fn conclude(&self, need: &Need<'_>, verdict: &Verdict) -> Result<(), ApiError> {
+        self.access.audit.check_open()?;
         if let Some(lack) = verdict.lack.filter(|_| need.rule != Rule::Opening || verdict.refuses().is_some())
         {
             self.list(need, verdict, lack);

@@ -171,6 +171,7 @@ impl AccessControl {
             Ok(stored.filter(|_| is_right))
         });
         let stored = checked.await.map_err(|fault| errors::fault(&fault))?;
+        self.audit.check_open()?;
         stored.ok_or_else(|| Unknown::Invalid.into())
     }
 

@@ -1,9 +1,15 @@
-//! The audit of a node that stops while it answers calls.
+//! A node that stops while it answers calls: its audit, and its part in the cluster meanwhile.
 
-use std::cell::Cell;
+use std::{cell::Cell, time::Duration};
 
 use serde_json::Value;
-use tidemark_proto::v1::event_store_client::EventStoreClient;
+use tidemark_proto::v1::{
+    TransferLeadership, change_members_request::Change, event_store_client::EventStoreClient,
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
 
 use super::*;
 use crate::support::{everything, wait_until};
@@ -73,4 +79,66 @@ async fn a_rolling_restart_audits_the_last_answers_of_the_leader_and_the_followe
     for index in 0..3 {
         each_refusal_is_audited_once(&mut secured, index).await;
     }
+}
+
+const LATE_BODY: &str = r#"{"boundary": "orders"}"#;
+
+/// Sends `text`, and returns the beginning of the next answer.
+async fn exchange(connection: &mut TcpStream, text: &str) -> String {
+    connection.write_all(text.as_bytes()).await.expect("the connection is open");
+    let mut answer = [0; 1_024];
+    let length = connection.read(&mut answer).await.expect("the node answers");
+    String::from_utf8_lossy(&answer[..length]).into_owned()
+}
+
+/// Begins a request without credentials and holds back `LATE_BODY`. A node that stops waits for it as long as it can.
+async fn unfinished_request(address: &str) -> TcpStream {
+    let head = format!(
+        "POST /tidemark.v1.EventStore/GetEvents HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
+         Content-Length: {}\r\nExpect: 100-continue\r\n\r\n",
+        LATE_BODY.len()
+    );
+    let mut connection = TcpStream::connect(address).await.expect("the node listens");
+    let answer = exchange(&mut connection, &head).await;
+    assert!(answer.starts_with("HTTP/1.1 100"), "{answer}");
+    connection
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_that_comes_too_late_for_the_audit_is_sent_to_another_node() {
+    let mut secured = Secured::start(1, |_| {}).await;
+    let mut connection = unfinished_request(&secured.cluster.address(0)).await;
+    secured.cluster.stop_node(0).await;
+
+    // The connection outlives the node here, because the process goes on.
+    let answer = exchange(&mut connection, LATE_BODY).await;
+    assert!(answer.starts_with("HTTP/1.1 503"), "{answer}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_waits_for_its_last_requests_does_not_become_leader() {
+    let mut cluster = Cluster::start(3, |_| {}).await;
+    let leader = cluster.leader().await;
+    let follower = (leader + 1) % 3;
+    let follower_id = follower as u64 + 1;
+    let operator = cluster.client(leader).await;
+    let address = cluster.address(follower);
+    let _connection = unfinished_request(&address).await;
+    let mut idle = TcpStream::connect(&address).await.unwrap();
+    exchange(&mut idle, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
+
+    let meanwhile = async {
+        // The node closes idle connections when it begins to wait.
+        let _ = idle.read_to_end(&mut Vec::new()).await;
+        let members = operator.cluster_info().await.unwrap().members;
+        assert!(
+            members.iter().any(|member| member.node_id == follower_id && !member.reachable),
+            "{members:?}"
+        );
+        // Time for a heartbeat. Without it, the leader would try the transfer until its deadline.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let transfer = Change::Transfer(TransferLeadership { node_id: follower_id });
+        operator.change_members(transfer).await.unwrap_err();
+    };
+    tokio::join!(cluster.stop_node(follower), meanwhile);
 }
