@@ -4,6 +4,10 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use serde_json::Value;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
 use tonic::{
     body::Body,
     codegen::http::{HeaderMap, Request, Response},
@@ -55,6 +59,14 @@ pub async fn send(method: &str, url: &str, headers: &[(&str, &str)], body: impl 
         headers: parts.headers,
         text: String::from_utf8_lossy(&body).into(),
     }
+}
+
+/// Sends `text`, and returns the beginning of the next answer. That is empty if the node closes the connection instead.
+pub async fn exchange(connection: &mut TcpStream, text: &str) -> String {
+    connection.write_all(text.as_bytes()).await.expect("the connection is open");
+    let mut answer = [0; 1_024];
+    let length = connection.read(&mut answer).await.unwrap_or(0);
+    String::from_utf8_lossy(&answer[..length]).into_owned()
 }
 
 /// The API of one node, in plain JSON.

@@ -296,7 +296,8 @@ mod tests {
         node::Node,
     };
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    /// The runtime has one thread, so the node's own saves run only while the test waits.
+    #[tokio::test]
     async fn a_save_that_is_cancelled_neither_loses_nor_repeats_a_record() {
         let listen = Address::new("127.0.0.1", 0);
         let node = Node::start(Config { engine: Engine::Memory, listen, ..Config::default() }).await.unwrap();
@@ -306,18 +307,25 @@ mod tests {
         node.api().set_access(level, deadline).await.unwrap();
         let access = node.api().access();
         access.refresh().await.unwrap();
-        let records = RECORDS_PER_SAVE + 1;
-        for name in 0..records {
-            access.record(Record { event_type: "Changed", name: name.to_string(), ..Record::default() });
-        }
 
-        // This submits the first of two appends, and does not wait for its answer.
-        access.flush_audit().now_or_never();
+        // One poll submits the first of two appends. Consensus has a thread of its own, and may answer both within that poll.
+        // Then nothing was cancelled, and the test tries again with new records.
+        let mut records = 0;
+        let mut is_cancelled = false;
+        while !is_cancelled {
+            assert!(records < 5 * RECORDS_PER_SAVE, "a save never waits for its answers");
+            for _ in 0..=RECORDS_PER_SAVE {
+                records += 1;
+                let name = records.to_string();
+                access.record(Record { event_type: "Changed", name, ..Record::default() });
+            }
+            is_cancelled = access.flush_audit().now_or_never().is_none();
+        }
         assert!(access.has_unsaved_audit());
         access.flush_audit().await;
 
         let read =
-            v1::GetEventsRequest { boundary: AUDIT_BOUNDARY.into(), count: 2_000, ..Default::default() };
+            v1::GetEventsRequest { boundary: AUDIT_BOUNDARY.into(), count: 5_000, ..Default::default() };
         assert_eq!(node.api().get_events(read, deadline).await.unwrap().events.len(), records);
     }
 

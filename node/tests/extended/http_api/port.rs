@@ -6,21 +6,15 @@ use tokio::{
 };
 
 use super::*;
+use crate::http::exchange;
 
 const HEALTH: &str = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n";
-
-async fn first_answer(connection: &mut TcpStream, request: &str) -> String {
-    connection.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = vec![0; 1024];
-    let read = connection.read(&mut answer).await.unwrap_or(0);
-    String::from_utf8_lossy(&answer[..read]).into()
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_http_the_port_speaks_only_grpc() {
     let cluster = Cluster::start(1, |config| config.http.enabled = false).await;
     support::create(&cluster.client(0).await, support::boundary("shop")).await;
-    let answer = first_answer(&mut TcpStream::connect(cluster.address(0)).await.unwrap(), HEALTH).await;
+    let answer = exchange(&mut TcpStream::connect(cluster.address(0)).await.unwrap(), HEALTH).await;
     assert!(!answer.contains("HTTP/1.1"), "{answer}");
 }
 
@@ -69,7 +63,7 @@ async fn json_has_the_limits_of_grpc() {
 async fn a_caller_beyond_the_limit_of_connections_hears_why() {
     let cluster = Cluster::start(1, |config| config.limits.connections = Some(1)).await;
     let mut first = TcpStream::connect(cluster.address(0)).await.unwrap();
-    assert!(first_answer(&mut first, HEALTH).await.starts_with("HTTP/1.1"));
+    assert!(exchange(&mut first, HEALTH).await.starts_with("HTTP/1.1"));
     let second = send("GET", &format!("http://{}/healthz", cluster.address(0)), &[], "").await;
     assert!(second.status == 503 && second.text.contains("connections"), "{second:?}");
 }
@@ -81,7 +75,7 @@ async fn a_client_that_waits_to_send_a_stream_is_told_to_continue() {
         let head = "Host: localhost\r\nContent-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\nExpect: 100-continue";
         let mut connection = TcpStream::connect(cluster.address(0)).await.unwrap();
         let answer =
-            first_answer(&mut connection, &format!("POST /tidemark.v1.{method} HTTP/1.1\r\n{head}\r\n\r\n"))
+            exchange(&mut connection, &format!("POST /tidemark.v1.{method} HTTP/1.1\r\n{head}\r\n\r\n"))
                 .await;
         assert!(answer.starts_with("HTTP/1.1 100 Continue"), "{method}: {answer}");
     }

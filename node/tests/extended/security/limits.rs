@@ -84,7 +84,7 @@ async fn a_node_takes_few_subscriptions_and_no_endless_greeting() {
     assert!(timeout(Duration::from_secs(9), slow.read_to_end(&mut Vec::new())).await.is_ok());
 }
 
-async fn records(admin: &Client) -> Vec<(String, Value)> {
+pub(super) async fn records(admin: &Client) -> Vec<(String, Value)> {
     let events = admin.get_events(everything("tidemark_audit")).await.expect("it is read").events;
     assert!(events.iter().all(|event| event.expires_at.is_some()));
     events

@@ -2,17 +2,16 @@
 
 use std::{cell::Cell, time::Duration};
 
-use serde_json::Value;
 use tidemark_proto::v1::{
     TransferLeadership, change_members_request::Change, event_store_client::EventStoreClient,
 };
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
+use tokio::{io::AsyncReadExt, net::TcpStream};
 
-use super::*;
-use crate::support::{everything, wait_until};
+use super::{limits::records, *};
+use crate::{
+    http::exchange,
+    support::{everything, wait_until},
+};
 
 const CALLERS: u64 = 16;
 
@@ -41,11 +40,10 @@ async fn stop_during_calls(secured: &mut Secured, index: usize) -> u64 {
 /// The number of refusals by a node that the audit has.
 async fn audited_refusals(cluster: &Cluster, index: usize) -> u64 {
     let admin = client(&cluster.address(index), Credentials::token_file(admin_token(cluster, index)));
-    let page = admin.get_events(everything("tidemark_audit")).await.expect("the audit is read");
-    let refusals = page.events.iter().filter(|event| event.event_type == "Refused");
-    let records = refusals.map(|event| serde_json::from_slice::<Value>(&event.data).expect("it is JSON"));
+    let audit = records(&admin).await;
+    let refusals = audit.iter().filter(|(event_type, _)| event_type == "Refused").map(|(_, record)| record);
     let of_node =
-        records.filter(|record| record["node"] == index + 1 && record["rpc"] == "EventStore.GetEvents");
+        refusals.filter(|record| record["node"] == index + 1 && record["rpc"] == "EventStore.GetEvents");
     of_node.map(|record| record["count"].as_u64().expect("a record has a count")).sum()
 }
 
@@ -83,14 +81,6 @@ async fn a_rolling_restart_audits_the_last_answers_of_the_leader_and_the_followe
 
 const LATE_BODY: &str = r#"{"boundary": "orders"}"#;
 
-/// Sends `text`, and returns the beginning of the next answer.
-async fn exchange(connection: &mut TcpStream, text: &str) -> String {
-    connection.write_all(text.as_bytes()).await.expect("the connection is open");
-    let mut answer = [0; 1_024];
-    let length = connection.read(&mut answer).await.expect("the node answers");
-    String::from_utf8_lossy(&answer[..length]).into_owned()
-}
-
 /// Begins a request without credentials and holds back `LATE_BODY`. A node that stops waits for it as long as it can.
 async fn unfinished_request(address: &str) -> TcpStream {
     let head = format!(
@@ -125,7 +115,8 @@ async fn a_node_that_waits_for_its_last_requests_does_not_become_leader() {
     let address = cluster.address(follower);
     let _connection = unfinished_request(&address).await;
     let mut idle = TcpStream::connect(&address).await.unwrap();
-    exchange(&mut idle, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
+    let answer = exchange(&mut idle, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
+    assert!(answer.starts_with("HTTP/1.1"), "{answer}");
 
     let meanwhile = async {
         // The node closes idle connections when it begins to wait.
