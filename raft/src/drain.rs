@@ -43,8 +43,8 @@ impl Drain {
         self.changed.notify_waiters();
     }
 
-    /// From now on the member only follows a leader, through which it can make its last writes. It avoids leading, and refuses the
-    /// calls of other members that are not part of consensus.
+    /// From now on the member takes part in consensus only so that it and the others can make their last writes. It avoids leading,
+    /// and refuses all calls of other members except those of consensus and forwarded writes.
     pub fn set_stopping(&self) {
         self.is_stopping.store(true, SeqCst);
     }

@@ -1,4 +1,4 @@
-//! Scenarios in which the leader is lost while a member is drained.
+//! Scenarios in which the leader is lost while members are drained or stop.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use tokio::time::sleep;
 
 use super::{
     cluster::NODES,
+    lost_leader::save,
     node::Crash,
     slow_disks::{each_seed, node, time_until_saved},
     trace::What,
@@ -46,5 +47,22 @@ fn a_drained_member_with_the_only_complete_log_is_elected_and_hands_over() {
         assert!(time_until_saved(cluster, third, SETTLED).await < SETTLED);
         sleep(SETTLED).await;
         assert_eq!(cluster.leader(), Some(third));
+    });
+}
+
+#[test]
+fn members_that_all_stop_make_their_last_writes_through_the_one_that_is_elected() {
+    each_seed(async |cluster, leader| {
+        let followers = [leader % NODES + 1, (leader + 1) % NODES + 1];
+        for follower in followers {
+            node(cluster, follower).raft.drain().set_stopping();
+        }
+        sleep(SETTLED / 2).await;
+        cluster.nodes[&leader].crash(Crash::Kill);
+        sleep(SETTLED).await;
+        for follower in followers {
+            let (saved, _) = save(cluster, follower, "last").await.expect("the member answers");
+            assert!(saved.is_ok(), "at member {follower}: {saved:?}");
+        }
     });
 }

@@ -337,6 +337,10 @@ impl<RT: AsyncRuntime> Service<RT> {
 
     fn peer_handler(&self) -> Result<&Arc<dyn PeerHandler>, PeerError> {
         self.refuse_if_stopping()?;
+        self.peer_handler_even_if_stopping()
+    }
+
+    fn peer_handler_even_if_stopping(&self) -> Result<&Arc<dyn PeerHandler>, PeerError> {
         self.peer_handler.get().ok_or_else(|| PeerError::Unavailable("the member is starting".to_owned()))
     }
 
@@ -510,7 +514,8 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         &self,
         requests: Stream<peer::ForwardRequest>,
     ) -> Result<Stream<Result<peer::ForwardResponse, PeerError>>, PeerError> {
-        self.peer_handler()?.forward(requests).await
+        // A member that stops is elected if no other can win, as when all of them stop. The others then make their last writes here.
+        self.peer_handler_even_if_stopping()?.forward(requests).await
     }
 
     async fn administer(

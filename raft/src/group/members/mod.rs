@@ -191,7 +191,7 @@ impl<RT: AsyncRuntime> Members<RT> {
         if let Some(successor) = self.relief() {
             tracing::info!(
                 successor,
-                "handing leadership over because this node drains or lacks its indexes"
+                "handing leadership over because this node drains, stops or lacks its indexes"
             );
             return self.transfer(successor, Instant::now() + DUTY_TIMEOUT).await;
         }
