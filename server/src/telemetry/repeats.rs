@@ -4,10 +4,10 @@ use std::{collections::HashMap, fmt::Debug, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use tracing::{Event, Level, Subscriber, callsite::Identifier, field::Field};
+use tracing::{Event, Level, Metadata, Subscriber, callsite::Identifier, field::Field};
 use tracing_subscriber::{Layer, layer::Context};
 
-/// One place in openraft's code warns at most once in this time.
+/// A line that openraft repeats is logged at most once in this time, for each place in its code.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
 /// These report each failed call to a member. The leader says the same once a minute, with the member and the cause.
@@ -18,10 +18,14 @@ const REPLACED: [(&str, Level); 4] = [
     ("openraft::core::heartbeat::failure_log", Level::WARN),
 ];
 
+/// Whether this is an error that openraft logs for each call to consensus that fails. After a fault, every heartbeat does.
+fn is_about_a_failed_call(metadata: &Metadata<'_>) -> bool {
+    *metadata.level() == Level::ERROR && metadata.target().starts_with("openraft::raft::")
+}
+
 /// Whether `event` is the error that openraft logs for each call that is under way when a node stops in order.
 fn is_about_a_stop_in_order(event: &Event<'_>) -> bool {
-    let metadata = event.metadata();
-    if *metadata.level() != Level::ERROR || !metadata.target().starts_with("openraft::raft::") {
+    if !is_about_a_failed_call(event.metadata()) {
         return false;
     }
     let mut message = String::new();
@@ -30,7 +34,7 @@ fn is_about_a_stop_in_order(event: &Event<'_>) -> bool {
     message.ends_with(": raft stopped") || message.starts_with("failed to receive from RaftCore")
 }
 
-/// Drops the warnings of openraft that are replaced, or that come too soon after one from the same place.
+/// Drops the lines of openraft that are replaced, or that come too soon after one from the same place.
 #[derive(Debug, Default)]
 pub(super) struct Repeats {
     logged: Mutex<HashMap<Identifier, Instant>>,
@@ -45,7 +49,8 @@ impl<S: Subscriber> Layer<S> for Repeats {
         if is_about_a_stop_in_order(event) {
             return false;
         }
-        if *metadata.level() != Level::WARN || !metadata.target().starts_with("openraft") {
+        let is_warning = *metadata.level() == Level::WARN && metadata.target().starts_with("openraft");
+        if !is_warning && !is_about_a_failed_call(metadata) {
             return true;
         }
         let mut logged = self.logged.lock();
@@ -97,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_meets_a_stop_in_order_is_no_error_and_one_that_meets_a_fault_is() {
+    fn a_call_that_meets_a_stop_in_order_is_no_error_and_those_that_meet_a_fault_are_one() {
         let lines = Arc::new(AtomicUsize::new(0));
         let subscriber =
             tracing_subscriber::registry().with(Repeats::default()).with(Count(Arc::clone(&lines)));
@@ -107,6 +112,8 @@ mod tests {
         };
         fail_with("raft stopped");
         assert_eq!(lines.load(Relaxed), 0);
+        fail_with("panicked");
+        assert_eq!(lines.load(Relaxed), 1);
         fail_with("panicked");
         assert_eq!(lines.load(Relaxed), 1);
     }
