@@ -43,6 +43,7 @@ TOML
 
 can() { "$program" help "$@" >/dev/null 2>&1; }
 has_setting() { "$program" server --config-reference | grep "^### \`$1\`" >/dev/null; }
+holds_events() { "$program" help index create 2>/dev/null | grep -e --hold-events >/dev/null; }
 has_metrics() { has_setting metrics.listen; }
 compresses() { has_setting storage.compress_above_bytes; }
 if compresses; then printf '\n[storage]\ncompress_above_bytes = "1 KiB"\n' >>"$out/configuration.toml"; fi
@@ -71,7 +72,7 @@ events() { # label, count, more fields
             "$1" "$number" "$1" $((number % 17)) "$number" $((number % 3)) "$number" "${3:-}"
     done
 }
-append() { "$program" append --boundary "$1" --source "$2" --batch 40 >/dev/null; }
+append() { "$program" append --boundary "$1" --key "$2" --batch 40 >/dev/null; }
 # Two conditional saves, with fields that the nested indexes cover.
 fill_cart() { # cart
     local seen
@@ -170,6 +171,42 @@ with Client(Options.from_environment()) as client, request_context(correlation_i
 PYTHON
     (cd "$work" && "$scripts/../../clients/python/tasks" run react.py)
 }
+# An index that holds its events, and was created after the first of them.
+hold_events() {
+    "$program" boundary create accounts
+    "$program" put accounts Opened account=a-1 --expect "none: account=a-1"
+    "$program" index create accounts by_account --field account --hold-events --wait
+    credit 5
+}
+credit() { # amount
+    local seen
+    seen=$("$program" read accounts --query account=a-1 --context)
+    "$program" put accounts Credited account=a-1 "amount:=$1" --expect "$seen: account=a-1"
+    "$program" put accounts Credited account=a-2 "amount:=$1"
+}
+# A type and its indexed field get new names, so the index gets a counterpart.
+rename() {
+    "$program" boundary create invoices
+    "$program" type declare invoices - <<<'{"Billed": {"type": "object", "properties": {"order": {"type": "string"}}}}'
+    "$program" boundary change invoices --schemas strict
+    "$program" index create invoices by_order --field order --wait
+    "$program" put invoices Billed order=o-1
+    "$program" type declare invoices - <<<'{"Invoiced": {"type": "object", "x-formerly": ["Billed"], "properties":
+        {"orderId": {"type": "string", "x-formerly": ["order"]}}}}'
+    "$program" put invoices Invoiced orderId=o-2
+}
+# An ordered group with three parcels of two events each. Those of p-1 are settled, and the first of p-2 is parked.
+deliver() {
+    local parcel event_type
+    "$program" boundary create parcels
+    "$program" group create parcels couriers --all --ordered-by parcel --max-attempts 1
+    for event_type in Packed Sent; do "$program" put parcels "$event_type" parcel=p-1; done
+    "$program" consume parcels --group couriers --limit 2
+    "$program" put parcels Packed parcel=p-2
+    "$program" consume parcels --group couriers --limit 1 --exec 'echo "no such street" >&2; exit 1' 2>/dev/null || true
+    "$program" put parcels Packed parcel=p-3
+    for parcel in p-2 p-3; do "$program" put parcels Sent "parcel=$parcel"; done
+}
 # A node begins to compress once it has table files. The second scrub rewrites those of the first.
 compress() {
     "$program" cluster scrub --full --wait
@@ -178,7 +215,15 @@ compress() {
 # Looks for the number with which each frame of zstd begins.
 has_compressed_tables() { LC_ALL=C grep -rqaP --include='*.sst' '\x28\xb5\x2f\xfd' "$work/data"; }
 print() { # a command line whose output later programs must repeat
-    printf '%s"%s":[%s]' "$comma" "$*" "$("$program" "$@" | paste -sd,)"
+    local printed
+    printed=$("$program" "$@" | paste -sd,)
+    printf '%s"%s":[%s]' "$comma" "$*" "$printed"
+    comma=,
+}
+print_part() { # a filter of jq that drops what changes with time, and a command line
+    local printed
+    printed=$("$program" "${@:2}" | jq -c "$1" | paste -sd,)
+    printf '%s"%s":[%s]' "$comma" "${*:2}" "$printed"
     comma=,
 }
 
@@ -230,6 +275,10 @@ for engine in sqlite rocksdb; do
         "$program" boundary create scans
         scan
     fi >/dev/null
+    if holds_events; then
+        hold_events
+        rename
+    fi >/dev/null
     if [ "$engine" = rocksdb ] && compresses; then compress; fi >/dev/null
     end TERM
 
@@ -251,6 +300,11 @@ for engine in sqlite rocksdb; do
         scan
         react
         [ "$engine" != sqlite ] || "$scripts/client-fixtures.py" "$program" "$out/clients"
+    fi >/dev/null
+    if holds_events; then
+        credit 7
+        "$program" put invoices Invoiced orderId=o-1
+        deliver
     fi >/dev/null
     if [ "$engine" = sqlite ] && can backup; then
         "$program" backup "${credentials[@]}" --to "$out/backup.tidemark" >/dev/null
@@ -285,6 +339,15 @@ for engine in sqlite rocksdb; do
             print type show wallet Spent --json
             print read requests --query _correlation_id=r-17
             print context requests "$("$program" read requests --limit 1 | jq -r .position)" --chain --json
+        fi
+        if holds_events; then
+            for boundary in accounts invoices parcels; do print read "$boundary"; done
+            for boundary in accounts invoices; do print index list "$boundary" --json; done
+            print read accounts --query account=a-1
+            print type schemas invoices --json
+            for query in order=o-1 orderId=o-1; do print read invoices --query "$query"; done
+            print_part 'del(.consumers, .delivered, .redelivered, .oldest_unsettled_ms)' group show parcels couriers --json
+            print group parked parcels couriers --json
         fi
         echo '}'
     } >>"$out/$engine.json"

@@ -12,10 +12,18 @@ from .sites import ENGINES, Drill, until
 
 FIXTURES = ROOT / "node/tests/fixtures/archive"
 SCHEMAS = {"Placed": {"type": "object", "properties": {"order": {"type": "number"}}, "required": ["order"]}}
+RENAMED = {
+    "Ordered": {
+        "type": "object",
+        "x-formerly": ["Placed"],
+        "properties": {"orderId": {"type": "number", "x-formerly": ["order"]}},
+    }
+}
 COMMANDS = f"""
 boundary create shop --idempotency-retention 1s
 index create shop by_order --field order:number --wait
 index create shop by_name --field name --where @type=Placed --wait
+index create shop with_events --field order --hold-events --wait
 type declare shop schemas.json
 boundary change shop --schemas enforce
 group create shop mail --all --ordered-by order
@@ -36,6 +44,8 @@ boundary create recent --keep-events 3
 append recent orders.ndjson --batch 2
 boundary create brief --keep 1s
 append brief orders.ndjson
+type declare shop renamed.json
+put shop Ordered orderId=1 name=Ada
 erase shop order=1 --fields name --release name --yes
 index drop shop by_name
 role create clerk --grant READ,APPEND:shop {ADMIN}
@@ -79,6 +89,7 @@ def write(drill: Drill, to: Path) -> None:
     site.run("append", "history", "-", typed="".join(history))
     site.start_archive()
     (site.directory / "schemas.json").write_text(json.dumps(SCHEMAS))
+    (site.directory / "renamed.json").write_text(json.dumps(RENAMED))
     orders = (json.dumps({"event_type": "Placed", "data": {"order": order}}) + "\n" for order in range(10, 20))
     (site.directory / "orders.ndjson").write_text("".join(orders))
     for command in COMMANDS.strip().splitlines():
