@@ -12,8 +12,8 @@ import shutil
 import sys
 import tempfile
 import urllib.request
-from collections.abc import Callable
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial, reduce
 from pathlib import Path
 
@@ -22,7 +22,14 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 from client_folders import ROOT, parser_of_languages
 from commanders import Attempt, Commander, append_payments, create_payments
 from local_nodes import Nodes, free_addresses, user_environment, wait_until
-from projectors import compare_with_log
+from projectors import Projector, Sqlite, compare_with_log
+
+RELEASES = ROOT / "node/tests/fixtures/releases"
+SHORT_CHECKPOINTS = {"2d6b887": "f54ab516"}
+"""The releases whose clients had short checkpoints and no snapshots, each with the release whose data they have read."""
+FORBID_REBUILDS = """
+CREATE TRIGGER no_rebuild BEFORE DELETE ON totals BEGIN SELECT RAISE(ABORT, 'the projection has not resumed'); END;
+"""
 
 
 def require(one: Commander, what: str, holds: bool, found: object) -> None:
@@ -269,8 +276,9 @@ def fold(amounts: list[int]) -> tuple[int, int]:
     )
 
 
-def resume(release: Path, tidemark: Path, languages: list[str]) -> None:
-    """Today's node and clients continue with what a release has stored."""
+@contextmanager
+def continued(release: Path, tidemark: Path) -> Iterator[tuple[Nodes, dict[str, str]]]:
+    """Starts today's node on the data of a release, and appends. Also yields the variables for a client."""
     with ExitStack() as at_end:
         directory = Path(
             at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-models-"))
@@ -289,8 +297,27 @@ def resume(release: Path, tidemark: Path, languages: list[str]) -> None:
             "the node serves", lambda: program.run("count", "payments").returncode == 0
         )
         append_payments(nodes, "a", [7, -7])
+        yield nodes, user_environment(tidemark, directory) | program.variables
+
+
+def resume_from_short_checkpoints(release: Path, tidemark: Path, languages: list[str]) -> None:
+    """Each projection continues from its short checkpoint, and then from the one that it has stored itself."""
+    with continued(RELEASES / SHORT_CHECKPOINTS[release.name], tidemark) as (nodes, variables):
+        for language in languages:
+            tables = (release / f"clients/{language}.sql").read_text() + FORBID_REBUILDS
+            database = Sqlite(nodes.program.directory / f"{language}.db", tables)
+            for _ in range(2):
+                with closing(Projector(language, database, variables)) as projector:
+                    projector.start()
+                    compare_with_log(nodes, [projector])
+                append_payments(nodes, "a", [3, -3])
+
+
+def resume(release: Path, tidemark: Path, languages: list[str]) -> None:
+    """Today's node and clients continue with what a release has stored."""
+    with continued(release, tidemark) as (nodes, variables):
+        directory = nodes.program.directory
         expected = fold(amounts_in(nodes))
-        variables = user_environment(tidemark, directory) | program.variables
         for language in languages:
             tables = (release / f"clients/{language}.sql").read_text()
             with (
@@ -314,10 +341,9 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1)
     options = parser.parse_args()
     random.seed(options.seed)
-    for tables in sorted(
-        ROOT.glob("node/tests/fixtures/releases/*/clients")
-    ) or sys.exit("no release has client fixtures"):
-        resume(tables.parent, options.tidemark, options.languages)
+    for tables in sorted(RELEASES.glob("*/clients")) or sys.exit("no release has client fixtures"):
+        check = resume_from_short_checkpoints if tables.parent.name in SHORT_CHECKPOINTS else resume
+        check(tables.parent, options.tidemark, options.languages)
     with ExitStack() as at_end:
         directory = Path(
             at_end.enter_context(tempfile.TemporaryDirectory(prefix="tidemark-models-"))
