@@ -23,7 +23,7 @@ jobs:
       image: rust:bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -31,7 +31,7 @@ jobs:
       - run: make ${{ matrix.target }}
       - name: Keep the histories, logs and inputs of a failure
         if: failure() && matrix.target == 'nightly'
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@v7
         with:
           name: nightly-failure
           path: |

@@ -7,23 +7,23 @@ runs:
     - name: Trust the checkout, which another user owns
       shell: bash
       run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-    - uses: actions/setup-node@v6
+    - uses: actions/setup-node@v7
       with:
         node-version: 26
-    - uses: actions/setup-go@v6
+    - uses: actions/setup-go@v7
       with:
         go-version-file: clients/go/go.mod
         cache: false
-    - uses: actions/setup-java@v5
+    - uses: actions/setup-java@v6
       with:
         distribution: temurin
         java-version: 25
-    - uses: stCarolas/setup-maven@v5
+    - uses: stCarolas/setup-maven@v5.1
       with:
         maven-version: 3.10.3
     # The builds of actions/setup-python need a newer glibc than the container has.
     - id: conda
-      uses: mamba-org/setup-micromamba@v2
+      uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
         environment-name: python
