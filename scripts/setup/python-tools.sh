@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 work=$(realpath -m "${CARGO_TARGET_DIR:-target}/python-tools")
 mapfile -t wanted < <(grep -E '^(ruff|mypy)==' clients/python/requirements-dev.txt)
-wanted+=(mkdocs==1.6.1 markdown==3.11.5 pymdown-extensions==14.1.1 pygments==2.21.1 duckdb-cli==2.0.1)
+wanted+=(mkdocs==1.6.1 markdown==3.11.5 pymdown-extensions==14.2 pygments==3.0.0 duckdb-cli==2.0.1)
 wanted+=(cloudevents==2.2.0 deprecation==2.1.0 python-dateutil==4.0.0 standardwebhooks==1.4.2)
 
 # Lints and tests run side by side.
