@@ -770,7 +770,6 @@ type BoundaryStatistics struct {
 	// Number of scheduled events. It may include events that happened a moment ago.
 	Scheduled uint64 `protobuf:"varint,6,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	// What counts against `Quota.stored_bytes`: the events, and the conditions and tracked sources of their saves.
-	// 0 from a node of an earlier release, where that is `bytes`.
 	QuotaBytes    uint64 `protobuf:"varint,7,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

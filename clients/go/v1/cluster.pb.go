@@ -191,7 +191,7 @@ func (ArchiveState) EnumDescriptor() ([]byte, []int) {
 
 type ScrubRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Members with RocksDB copy all rows instead of rewriting single files, which also compresses old files. Needs feature level 29.
+	// Members with RocksDB copy all rows instead of rewriting single files, which also compresses old files.
 	Full          bool `protobuf:"varint,1,opt,name=full,proto3" json:"full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1056,9 +1056,9 @@ type MemberInfo struct {
 	ClockOffsetMs *int64 `protobuf:"zigzag64,27,opt,name=clock_offset_ms,json=clockOffsetMs,proto3,oneof" json:"clock_offset_ms,omitempty"`
 	// The same offset for the time that the member stamps into new entries. Set only for the leader.
 	StampOffsetMs *int64 `protobuf:"zigzag64,28,opt,name=stamp_offset_ms,json=stampOffsetMs,proto3,oneof" json:"stamp_offset_ms,omitempty"`
-	// The highest feature level that the member supports. 0: its release does not report one.
+	// The highest feature level that the member supports. 0: it has not answered.
 	FeatureLevel uint32 `protobuf:"varint,29,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
-	// Free space on the disk of its data directory. Absent if its release or file system does not report it.
+	// Free space on the disk of its data directory. Absent if its file system does not report it.
 	FreeBytes *uint64 `protobuf:"varint,30,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
 	// Saves are refused unless a majority of the voters has this much free.
 	MinFreeBytes uint64 `protobuf:"varint,31,opt,name=min_free_bytes,json=minFreeBytes,proto3" json:"min_free_bytes,omitempty"`
@@ -1094,15 +1094,15 @@ type MemberInfo struct {
 	Operations []*Operation `protobuf:"bytes,46,rep,name=operations,proto3" json:"operations,omitempty"`
 	// Set while it refuses a snapshot for lack of disk space: the free bytes that it needs beyond `min_free_bytes`.
 	SnapshotNeedsBytes uint64 `protobuf:"varint,47,opt,name=snapshot_needs_bytes,json=snapshotNeedsBytes,proto3" json:"snapshot_needs_bytes,omitempty"`
-	// How long the cluster has been unable to commit, as far as this member knows. Absent if its release does not report it.
+	// How long the cluster has been unable to commit, as far as this member knows.
 	CommitWaitMs *uint64 `protobuf:"varint,48,opt,name=commit_wait_ms,json=commitWaitMs,proto3,oneof" json:"commit_wait_ms,omitempty"`
 	// The time since it last gave up leadership because its entries reached no majority. Absent: not since it started.
 	AbstainedMsAgo *uint64 `protobuf:"varint,49,opt,name=abstained_ms_ago,json=abstainedMsAgo,proto3,oneof" json:"abstained_ms_ago,omitempty"`
-	// Its progress, as the leader sees it. Absent if no leader has answered, or its release does not report it.
+	// Its progress, as the leader sees it. Absent if no leader has answered.
 	Replication *Replication `protobuf:"bytes,50,opt,name=replication,proto3" json:"replication,omitempty"`
 	// The time since its forwarded requests last failed to reach a leader whose heartbeats arrived. Absent: not since it started.
 	ForwardingStalledMsAgo *uint64 `protobuf:"varint,51,opt,name=forwarding_stalled_ms_ago,json=forwardingStalledMsAgo,proto3,oneof" json:"forwarding_stalled_ms_ago,omitempty"`
-	// The last committed entry that it has had for five seconds, or since before its start. 0: none, or its release does not report it.
+	// The last committed entry that it has had for five seconds, or since before its start. 0: none.
 	OldCommittedIndex uint64 `protobuf:"varint,52,opt,name=old_committed_index,json=oldCommittedIndex,proto3" json:"old_committed_index,omitempty"`
 	// It has `archive.superseded = "serve"`, so a promotion or a take-over does not stop it.
 	ServesIfSuperseded bool `protobuf:"varint,53,opt,name=serves_if_superseded,json=servesIfSuperseded,proto3" json:"serves_if_superseded,omitempty"`
@@ -2032,11 +2032,11 @@ type GetActivityResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 60 minutes, oldest first. The last one is still running. A member forgets its counts when it restarts.
 	Minutes []*ActivityMinute `protobuf:"bytes,1,rep,name=minutes,proto3" json:"minutes,omitempty"`
-	// Members that did not respond, or whose release does not count.
+	// Members that did not respond.
 	MissingNodeIds []uint64 `protobuf:"varint,2,rep,packed,name=missing_node_ids,json=missingNodeIds,proto3" json:"missing_node_ids,omitempty"`
 	// Those with recent saves that the caller may list, ascending by name. Each member counts at most 10,000.
 	Boundaries []*BoundaryActivity `protobuf:"bytes,3,rep,name=boundaries,proto3" json:"boundaries,omitempty"`
-	// Those that responded, unless their release does not report it.
+	// Those that responded.
 	Members       []*MemberUsage `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

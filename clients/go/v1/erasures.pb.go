@@ -459,16 +459,18 @@ type ErasureReport struct {
 	Changed *ErasureCounts `protobuf:"bytes,5,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Further names that the erasure covers because schemas link them to those of the request, such as `inbox of Registered`. At most 1,000.
 	OtherNames []string `protobuf:"bytes,6,rep,name=other_names,json=otherNames,proto3" json:"other_names,omitempty"`
-	// Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow, and about places that this
-	// call did not search.
+	// The messages of `coded_warnings`.
 	Warnings []string `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// False from a release below feature level 24.
+	// Always true.
 	FollowsRenames bool `protobuf:"varint,8,opt,name=follows_renames,json=followsRenames,proto3" json:"follows_renames,omitempty"`
 	// The values that the query compares with by `=` or `in`, and through which it matches no event. Types are left out. Empty if an
-	// earlier call has changed events for this erasure, and from earlier releases.
+	// earlier call has changed events for this erasure.
 	UnmatchedValues []string `protobuf:"bytes,9,rep,name=unmatched_values,json=unmatchedValues,proto3" json:"unmatched_values,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// About what the request does not find, removed fields that a schema requires, renames that the erasure cannot follow, and places
+	// that this call did not search.
+	CodedWarnings []*Warning `protobuf:"bytes,10,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ErasureReport) Reset() {
@@ -560,6 +562,13 @@ func (x *ErasureReport) GetFollowsRenames() bool {
 func (x *ErasureReport) GetUnmatchedValues() []string {
 	if x != nil {
 		return x.UnmatchedValues
+	}
+	return nil
+}
+
+func (x *ErasureReport) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
 	}
 	return nil
 }
@@ -861,7 +870,7 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"\x0edropped_events\x18\f \x01(\x04R\rdroppedEvents\x12%\n" +
 	"\x0eparked_reasons\x18\r \x01(\x04R\rparkedReasons\x12\x1a\n" +
 	"\barchived\x18\x0e \x01(\bR\barchived\x12A\n" +
-	"\x0earchived_until\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rarchivedUntil\"\xd1\x02\n" +
+	"\x0earchived_until\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\rarchivedUntil\"\x8e\x03\n" +
 	"\rErasureReport\x12\x18\n" +
 	"\amatches\x18\x01 \x01(\x04R\amatches\x123\n" +
 	"\aremoved\x18\x02 \x03(\v2\x19.tidemark.v1.RemovedFieldR\aremoved\x12\x12\n" +
@@ -872,7 +881,9 @@ const file_tidemark_v1_erasures_proto_rawDesc = "" +
 	"otherNames\x12\x1a\n" +
 	"\bwarnings\x18\a \x03(\tR\bwarnings\x12'\n" +
 	"\x0ffollows_renames\x18\b \x01(\bR\x0efollowsRenames\x12)\n" +
-	"\x10unmatched_values\x18\t \x03(\tR\x0funmatchedValues\"\x91\x01\n" +
+	"\x10unmatched_values\x18\t \x03(\tR\x0funmatchedValues\x12;\n" +
+	"\x0ecoded_warnings\x18\n" +
+	" \x03(\v2\x14.tidemark.v1.WarningR\rcodedWarnings\"\x91\x01\n" +
 	"\rErasureCounts\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1a\n" +
 	"\bcontexts\x18\x02 \x01(\x04R\bcontexts\x12%\n" +
@@ -929,7 +940,8 @@ var file_tidemark_v1_erasures_proto_goTypes = []any{
 	(*Query)(nil),                 // 9: tidemark.v1.Query
 	(*EventTypeSchema)(nil),       // 10: tidemark.v1.EventTypeSchema
 	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
-	(*ReadConsistency)(nil),       // 12: tidemark.v1.ReadConsistency
+	(*Warning)(nil),               // 12: tidemark.v1.Warning
+	(*ReadConsistency)(nil),       // 13: tidemark.v1.ReadConsistency
 }
 var file_tidemark_v1_erasures_proto_depIdxs = []int32{
 	9,  // 0: tidemark.v1.EraseRequest.query:type_name -> tidemark.v1.Query
@@ -942,17 +954,18 @@ var file_tidemark_v1_erasures_proto_depIdxs = []int32{
 	11, // 7: tidemark.v1.Erasure.archived_until:type_name -> google.protobuf.Timestamp
 	6,  // 8: tidemark.v1.ErasureReport.removed:type_name -> tidemark.v1.RemovedField
 	5,  // 9: tidemark.v1.ErasureReport.changed:type_name -> tidemark.v1.ErasureCounts
-	12, // 10: tidemark.v1.ListErasuresRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	3,  // 11: tidemark.v1.ListErasuresResponse.erasures:type_name -> tidemark.v1.Erasure
-	1,  // 12: tidemark.v1.Erasures.Erase:input_type -> tidemark.v1.EraseRequest
-	7,  // 13: tidemark.v1.Erasures.ListErasures:input_type -> tidemark.v1.ListErasuresRequest
-	2,  // 14: tidemark.v1.Erasures.Erase:output_type -> tidemark.v1.EraseResponse
-	8,  // 15: tidemark.v1.Erasures.ListErasures:output_type -> tidemark.v1.ListErasuresResponse
-	14, // [14:16] is the sub-list for method output_type
-	12, // [12:14] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	12, // 10: tidemark.v1.ErasureReport.coded_warnings:type_name -> tidemark.v1.Warning
+	13, // 11: tidemark.v1.ListErasuresRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	3,  // 12: tidemark.v1.ListErasuresResponse.erasures:type_name -> tidemark.v1.Erasure
+	1,  // 13: tidemark.v1.Erasures.Erase:input_type -> tidemark.v1.EraseRequest
+	7,  // 14: tidemark.v1.Erasures.ListErasures:input_type -> tidemark.v1.ListErasuresRequest
+	2,  // 15: tidemark.v1.Erasures.Erase:output_type -> tidemark.v1.EraseResponse
+	8,  // 16: tidemark.v1.Erasures.ListErasures:output_type -> tidemark.v1.ListErasuresResponse
+	15, // [15:17] is the sub-list for method output_type
+	13, // [13:15] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_erasures_proto_init() }

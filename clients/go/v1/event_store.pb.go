@@ -194,10 +194,10 @@ type SaveEventsRequest struct {
 	Tracestate  string `protobuf:"bytes,7,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	// Stands for the caller's own request, at most 64 KiB. Its hash is kept with the idempotency key, for `GetWriteResult`.
 	Fingerprint string `protobuf:"bytes,8,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
-	// Needs `consistency` and feature level 27. A repeat under the same idempotency key may have another one.
+	// Needs `consistency`. A repeat under the same idempotency key may have another one.
 	Basis *Basis `protobuf:"bytes,9,opt,name=basis,proto3" json:"basis,omitempty"`
 	// A second source, which is stored with `tracking` unless the boundary already has it. It never fails the append, and a repeat
-	// under the same idempotency key may have another one. Ignored without `tracking`, and below feature level 28.
+	// under the same idempotency key may have another one. Ignored without `tracking`.
 	TrackingAlias *Tracking `protobuf:"bytes,10,opt,name=tracking_alias,json=trackingAlias,proto3" json:"tracking_alias,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2294,7 +2294,9 @@ type ExplainQueryResponse struct {
 	SchemaWarning string `protobuf:"bytes,12,opt,name=schema_warning,json=schemaWarning,proto3" json:"schema_warning,omitempty"`
 	// For people: when an index that holds its events would speed up this query, and what it would cost. Empty if the
 	// query has one, cannot use one, or if the boundary is small.
-	LookupAdvice  string `protobuf:"bytes,13,opt,name=lookup_advice,json=lookupAdvice,proto3" json:"lookup_advice,omitempty"`
+	LookupAdvice string `protobuf:"bytes,13,opt,name=lookup_advice,json=lookupAdvice,proto3" json:"lookup_advice,omitempty"`
+	// `schema_warning` with its code.
+	CodedWarnings []*Warning `protobuf:"bytes,14,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2420,6 +2422,13 @@ func (x *ExplainQueryResponse) GetLookupAdvice() string {
 	return ""
 }
 
+func (x *ExplainQueryResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
+	}
+	return nil
+}
+
 type CriterionPlan struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Criterion *Criterion             `protobuf:"bytes,1,opt,name=criterion,proto3" json:"criterion,omitempty"`
@@ -2515,15 +2524,14 @@ type ReadState struct {
 	HeadPosition *Position `protobuf:"bytes,6,opt,name=head_position,json=headPosition,proto3" json:"head_position,omitempty"`
 	// The cut: retention has removed all events up to here. Absent: none.
 	RemovedTo *Position `protobuf:"bytes,7,opt,name=removed_to,json=removedTo,proto3" json:"removed_to,omitempty"`
-	// A state that was folded from earlier reads is stale once one of these three has changed. Keep no such state from a node
-	// that omits them.
+	// A state that was folded from earlier reads is stale once one of these three has changed.
 	// Changes when the boundary is created again.
 	Incarnation *uint64 `protobuf:"varint,8,opt,name=incarnation,proto3,oneof" json:"incarnation,omitempty"`
 	// Changes when an erasure changes events of the boundary.
 	ErasedId *uint64 `protobuf:"varint,9,opt,name=erased_id,json=erasedId,proto3,oneof" json:"erased_id,omitempty"`
 	// Changes with the cluster's identity, as after a restore.
 	ClusterDigest *uint64 `protobuf:"varint,10,opt,name=cluster_digest,json=clusterDigest,proto3,oneof" json:"cluster_digest,omitempty"`
-	// An opaque value for `Basis`. Absent below feature level 27.
+	// An opaque value for `Basis`.
 	ViewToken     *uint64 `protobuf:"varint,11,opt,name=view_token,json=viewToken,proto3,oneof" json:"view_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3238,7 +3246,7 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	"\vconsistency\x18\x03 \x01(\v2\x1c.tidemark.v1.ReadConsistencyR\vconsistency\x12\x1d\n" +
 	"\n" +
 	"from_index\x18\x04 \x01(\rR\tfromIndex\x12\x14\n" +
-	"\x05count\x18\x05 \x01(\rR\x05count\"\xb3\x04\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\"\xf0\x04\n" +
 	"\x14ExplainQueryResponse\x120\n" +
 	"\x05plans\x18\x01 \x03(\v2\x1a.tidemark.v1.CriterionPlanR\x05plans\x12#\n" +
 	"\rkeys_examined\x18\x02 \x01(\x04R\fkeysExamined\x12'\n" +
@@ -3255,7 +3263,8 @@ const file_tidemark_v1_event_store_proto_rawDesc = "" +
 	" \x03(\tR\vunseenTypes\x12#\n" +
 	"\rnearest_types\x18\v \x03(\tR\fnearestTypes\x12%\n" +
 	"\x0eschema_warning\x18\f \x01(\tR\rschemaWarning\x12#\n" +
-	"\rlookup_advice\x18\r \x01(\tR\flookupAdvice\"\xd0\x01\n" +
+	"\rlookup_advice\x18\r \x01(\tR\flookupAdvice\x12;\n" +
+	"\x0ecoded_warnings\x18\x0e \x03(\v2\x14.tidemark.v1.WarningR\rcodedWarnings\"\xd0\x01\n" +
 	"\rCriterionPlan\x124\n" +
 	"\tcriterion\x18\x01 \x01(\v2\x16.tidemark.v1.CriterionR\tcriterion\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\tR\aindexes\x12 \n" +
@@ -3390,7 +3399,8 @@ var file_tidemark_v1_event_store_proto_goTypes = []any{
 	(Direction)(0),                      // 43: tidemark.v1.Direction
 	(*ReadConsistency)(nil),             // 44: tidemark.v1.ReadConsistency
 	(*Criterion)(nil),                   // 45: tidemark.v1.Criterion
-	(*Tag)(nil),                         // 46: tidemark.v1.Tag
+	(*Warning)(nil),                     // 46: tidemark.v1.Warning
+	(*Tag)(nil),                         // 47: tidemark.v1.Tag
 }
 var file_tidemark_v1_event_store_proto_depIdxs = []int32{
 	37, // 0: tidemark.v1.EventToSave.attributes:type_name -> tidemark.v1.Attribute
@@ -3464,43 +3474,44 @@ var file_tidemark_v1_event_store_proto_depIdxs = []int32{
 	29, // 68: tidemark.v1.ExplainQueryResponse.plans:type_name -> tidemark.v1.CriterionPlan
 	39, // 69: tidemark.v1.ExplainQueryResponse.latest_position:type_name -> tidemark.v1.Position
 	30, // 70: tidemark.v1.ExplainQueryResponse.read_state:type_name -> tidemark.v1.ReadState
-	45, // 71: tidemark.v1.CriterionPlan.criterion:type_name -> tidemark.v1.Criterion
-	46, // 72: tidemark.v1.CriterionPlan.filters:type_name -> tidemark.v1.Tag
-	39, // 73: tidemark.v1.ReadState.head_position:type_name -> tidemark.v1.Position
-	39, // 74: tidemark.v1.ReadState.removed_to:type_name -> tidemark.v1.Position
-	36, // 75: tidemark.v1.GetServerInfoResponse.limits:type_name -> tidemark.v1.Limits
-	35, // 76: tidemark.v1.GetServerInfoResponse.ancestors:type_name -> tidemark.v1.Ancestor
-	1,  // 77: tidemark.v1.EventStore.SaveEvents:input_type -> tidemark.v1.SaveEventsRequest
-	5,  // 78: tidemark.v1.EventStore.SaveEventsStream:input_type -> tidemark.v1.SaveEventsStreamRequest
-	9,  // 79: tidemark.v1.EventStore.GetEvents:input_type -> tidemark.v1.GetEventsRequest
-	11, // 80: tidemark.v1.EventStore.ReadEvents:input_type -> tidemark.v1.ReadEventsRequest
-	13, // 81: tidemark.v1.EventStore.CountEvents:input_type -> tidemark.v1.CountEventsRequest
-	15, // 82: tidemark.v1.EventStore.GetLatestByCriteria:input_type -> tidemark.v1.GetLatestByCriteriaRequest
-	18, // 83: tidemark.v1.EventStore.GetWriteContext:input_type -> tidemark.v1.GetWriteContextRequest
-	20, // 84: tidemark.v1.EventStore.GetWriteResult:input_type -> tidemark.v1.GetWriteResultRequest
-	22, // 85: tidemark.v1.EventStore.GetDependents:input_type -> tidemark.v1.GetDependentsRequest
-	25, // 86: tidemark.v1.EventStore.GetTracking:input_type -> tidemark.v1.GetTrackingRequest
-	27, // 87: tidemark.v1.EventStore.ExplainQuery:input_type -> tidemark.v1.ExplainQueryRequest
-	31, // 88: tidemark.v1.EventStore.Ping:input_type -> tidemark.v1.PingRequest
-	33, // 89: tidemark.v1.EventStore.GetServerInfo:input_type -> tidemark.v1.GetServerInfoRequest
-	4,  // 90: tidemark.v1.EventStore.SaveEvents:output_type -> tidemark.v1.WriteResult
-	6,  // 91: tidemark.v1.EventStore.SaveEventsStream:output_type -> tidemark.v1.SaveEventsStreamResponse
-	10, // 92: tidemark.v1.EventStore.GetEvents:output_type -> tidemark.v1.GetEventsResponse
-	12, // 93: tidemark.v1.EventStore.ReadEvents:output_type -> tidemark.v1.ReadEventsResponse
-	14, // 94: tidemark.v1.EventStore.CountEvents:output_type -> tidemark.v1.CountEventsResponse
-	16, // 95: tidemark.v1.EventStore.GetLatestByCriteria:output_type -> tidemark.v1.GetLatestByCriteriaResponse
-	19, // 96: tidemark.v1.EventStore.GetWriteContext:output_type -> tidemark.v1.GetWriteContextResponse
-	21, // 97: tidemark.v1.EventStore.GetWriteResult:output_type -> tidemark.v1.GetWriteResultResponse
-	23, // 98: tidemark.v1.EventStore.GetDependents:output_type -> tidemark.v1.GetDependentsResponse
-	26, // 99: tidemark.v1.EventStore.GetTracking:output_type -> tidemark.v1.GetTrackingResponse
-	28, // 100: tidemark.v1.EventStore.ExplainQuery:output_type -> tidemark.v1.ExplainQueryResponse
-	32, // 101: tidemark.v1.EventStore.Ping:output_type -> tidemark.v1.PingResponse
-	34, // 102: tidemark.v1.EventStore.GetServerInfo:output_type -> tidemark.v1.GetServerInfoResponse
-	90, // [90:103] is the sub-list for method output_type
-	77, // [77:90] is the sub-list for method input_type
-	77, // [77:77] is the sub-list for extension type_name
-	77, // [77:77] is the sub-list for extension extendee
-	0,  // [0:77] is the sub-list for field type_name
+	46, // 71: tidemark.v1.ExplainQueryResponse.coded_warnings:type_name -> tidemark.v1.Warning
+	45, // 72: tidemark.v1.CriterionPlan.criterion:type_name -> tidemark.v1.Criterion
+	47, // 73: tidemark.v1.CriterionPlan.filters:type_name -> tidemark.v1.Tag
+	39, // 74: tidemark.v1.ReadState.head_position:type_name -> tidemark.v1.Position
+	39, // 75: tidemark.v1.ReadState.removed_to:type_name -> tidemark.v1.Position
+	36, // 76: tidemark.v1.GetServerInfoResponse.limits:type_name -> tidemark.v1.Limits
+	35, // 77: tidemark.v1.GetServerInfoResponse.ancestors:type_name -> tidemark.v1.Ancestor
+	1,  // 78: tidemark.v1.EventStore.SaveEvents:input_type -> tidemark.v1.SaveEventsRequest
+	5,  // 79: tidemark.v1.EventStore.SaveEventsStream:input_type -> tidemark.v1.SaveEventsStreamRequest
+	9,  // 80: tidemark.v1.EventStore.GetEvents:input_type -> tidemark.v1.GetEventsRequest
+	11, // 81: tidemark.v1.EventStore.ReadEvents:input_type -> tidemark.v1.ReadEventsRequest
+	13, // 82: tidemark.v1.EventStore.CountEvents:input_type -> tidemark.v1.CountEventsRequest
+	15, // 83: tidemark.v1.EventStore.GetLatestByCriteria:input_type -> tidemark.v1.GetLatestByCriteriaRequest
+	18, // 84: tidemark.v1.EventStore.GetWriteContext:input_type -> tidemark.v1.GetWriteContextRequest
+	20, // 85: tidemark.v1.EventStore.GetWriteResult:input_type -> tidemark.v1.GetWriteResultRequest
+	22, // 86: tidemark.v1.EventStore.GetDependents:input_type -> tidemark.v1.GetDependentsRequest
+	25, // 87: tidemark.v1.EventStore.GetTracking:input_type -> tidemark.v1.GetTrackingRequest
+	27, // 88: tidemark.v1.EventStore.ExplainQuery:input_type -> tidemark.v1.ExplainQueryRequest
+	31, // 89: tidemark.v1.EventStore.Ping:input_type -> tidemark.v1.PingRequest
+	33, // 90: tidemark.v1.EventStore.GetServerInfo:input_type -> tidemark.v1.GetServerInfoRequest
+	4,  // 91: tidemark.v1.EventStore.SaveEvents:output_type -> tidemark.v1.WriteResult
+	6,  // 92: tidemark.v1.EventStore.SaveEventsStream:output_type -> tidemark.v1.SaveEventsStreamResponse
+	10, // 93: tidemark.v1.EventStore.GetEvents:output_type -> tidemark.v1.GetEventsResponse
+	12, // 94: tidemark.v1.EventStore.ReadEvents:output_type -> tidemark.v1.ReadEventsResponse
+	14, // 95: tidemark.v1.EventStore.CountEvents:output_type -> tidemark.v1.CountEventsResponse
+	16, // 96: tidemark.v1.EventStore.GetLatestByCriteria:output_type -> tidemark.v1.GetLatestByCriteriaResponse
+	19, // 97: tidemark.v1.EventStore.GetWriteContext:output_type -> tidemark.v1.GetWriteContextResponse
+	21, // 98: tidemark.v1.EventStore.GetWriteResult:output_type -> tidemark.v1.GetWriteResultResponse
+	23, // 99: tidemark.v1.EventStore.GetDependents:output_type -> tidemark.v1.GetDependentsResponse
+	26, // 100: tidemark.v1.EventStore.GetTracking:output_type -> tidemark.v1.GetTrackingResponse
+	28, // 101: tidemark.v1.EventStore.ExplainQuery:output_type -> tidemark.v1.ExplainQueryResponse
+	32, // 102: tidemark.v1.EventStore.Ping:output_type -> tidemark.v1.PingResponse
+	34, // 103: tidemark.v1.EventStore.GetServerInfo:output_type -> tidemark.v1.GetServerInfoResponse
+	91, // [91:104] is the sub-list for method output_type
+	78, // [78:91] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_event_store_proto_init() }

@@ -575,8 +575,10 @@ type DeclareSchemasResponse struct {
 	// In the order of the request.
 	Schemas []*DeclaredSchema `protobuf:"bytes,1,rep,name=schemas,proto3" json:"schemas,omitempty"`
 	Mode    SchemaMode        `protobuf:"varint,2,opt,name=mode,proto3,enum=tidemark.v1.SchemaMode" json:"mode,omitempty"`
+	// The messages of `coded_warnings`.
+	Warnings []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// For the application's log: retired schemas, ignored keywords, readers that miss a renamed name, and indexes for such names.
-	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	CodedWarnings []*Warning `protobuf:"bytes,4,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -628,6 +630,13 @@ func (x *DeclareSchemasResponse) GetMode() SchemaMode {
 func (x *DeclareSchemasResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *DeclareSchemasResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
 	}
 	return nil
 }
@@ -784,7 +793,7 @@ type RetireSchemaResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The numbers of the schemas that the type accepts now.
 	Accepted []uint32 `protobuf:"varint,1,rep,packed,name=accepted,proto3" json:"accepted,omitempty"`
-	// The text of the withdrawn schema. Empty after `withdraw`: the node runs an earlier release, and has only retired it.
+	// The text of the withdrawn schema. Empty without `withdraw`.
 	Withdrawn     string `protobuf:"bytes,2,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -954,7 +963,7 @@ type SchemaModeProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The head at which the current check ends.
 	UntilPosition *Position `protobuf:"bytes,1,opt,name=until_position,json=untilPosition,proto3" json:"until_position,omitempty"`
-	// STRICT if the boundary was strict before the request. Earlier releases also name other modes, which are ignored.
+	// STRICT if the boundary was strict before the request. Other modes are ignored.
 	PreviousMode  *SchemaMode `protobuf:"varint,2,opt,name=previous_mode,json=previousMode,proto3,enum=tidemark.v1.SchemaMode,oneof" json:"previous_mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1570,11 +1579,12 @@ const file_tidemark_v1_event_types_proto_rawDesc = "" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x126\n" +
 	"\aschemas\x18\x02 \x03(\v2\x1c.tidemark.v1.EventTypeSchemaR\aschemas\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x18\n" +
-	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\x98\x01\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\xd5\x01\n" +
 	"\x16DeclareSchemasResponse\x125\n" +
 	"\aschemas\x18\x01 \x03(\v2\x1b.tidemark.v1.DeclaredSchemaR\aschemas\x12+\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x17.tidemark.v1.SchemaModeR\x04mode\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"x\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x12;\n" +
+	"\x0ecoded_warnings\x18\x04 \x03(\v2\x14.tidemark.v1.WarningR\rcodedWarnings\"x\n" +
 	"\x0eDeclaredSchema\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\x01 \x01(\tR\teventType\x12\x16\n" +
@@ -1691,9 +1701,10 @@ var file_tidemark_v1_event_types_proto_goTypes = []any{
 	(*Position)(nil),               // 22: tidemark.v1.Position
 	(*ReadState)(nil),              // 23: tidemark.v1.ReadState
 	(SchemaMode)(0),                // 24: tidemark.v1.SchemaMode
-	(*EventToSave)(nil),            // 25: tidemark.v1.EventToSave
-	(*Observation)(nil),            // 26: tidemark.v1.Observation
-	(*Query)(nil),                  // 27: tidemark.v1.Query
+	(*Warning)(nil),                // 25: tidemark.v1.Warning
+	(*EventToSave)(nil),            // 26: tidemark.v1.EventToSave
+	(*Observation)(nil),            // 27: tidemark.v1.Observation
+	(*Query)(nil),                  // 28: tidemark.v1.Query
 }
 var file_tidemark_v1_event_types_proto_depIdxs = []int32{
 	21, // 0: tidemark.v1.ListEventTypesRequest.consistency:type_name -> tidemark.v1.ReadConsistency
@@ -1707,41 +1718,42 @@ var file_tidemark_v1_event_types_proto_depIdxs = []int32{
 	4,  // 8: tidemark.v1.DeclareSchemasRequest.schemas:type_name -> tidemark.v1.EventTypeSchema
 	7,  // 9: tidemark.v1.DeclareSchemasResponse.schemas:type_name -> tidemark.v1.DeclaredSchema
 	24, // 10: tidemark.v1.DeclareSchemasResponse.mode:type_name -> tidemark.v1.SchemaMode
-	24, // 11: tidemark.v1.SetSchemaModeRequest.mode:type_name -> tidemark.v1.SchemaMode
-	12, // 12: tidemark.v1.SetSchemaModeRequest.progress:type_name -> tidemark.v1.SchemaModeProgress
-	12, // 13: tidemark.v1.SetSchemaModeResponse.progress:type_name -> tidemark.v1.SchemaModeProgress
-	22, // 14: tidemark.v1.SchemaModeProgress.until_position:type_name -> tidemark.v1.Position
-	24, // 15: tidemark.v1.SchemaModeProgress.previous_mode:type_name -> tidemark.v1.SchemaMode
-	21, // 16: tidemark.v1.ListSchemasRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	4,  // 17: tidemark.v1.ListSchemasResponse.schemas:type_name -> tidemark.v1.EventTypeSchema
-	24, // 18: tidemark.v1.ListSchemasResponse.mode:type_name -> tidemark.v1.SchemaMode
-	25, // 19: tidemark.v1.ValidateEventsRequest.events:type_name -> tidemark.v1.EventToSave
-	26, // 20: tidemark.v1.ValidateEventsRequest.consistency:type_name -> tidemark.v1.Observation
-	17, // 21: tidemark.v1.ValidateEventsResponse.refused:type_name -> tidemark.v1.RefusedEvent
-	27, // 22: tidemark.v1.CheckQueryRequest.query:type_name -> tidemark.v1.Query
-	4,  // 23: tidemark.v1.CheckQueryRequest.schemas:type_name -> tidemark.v1.EventTypeSchema
-	22, // 24: tidemark.v1.CheckQueryRequest.until_position:type_name -> tidemark.v1.Position
-	20, // 25: tidemark.v1.CheckQueryResponse.findings:type_name -> tidemark.v1.QueryFinding
-	22, // 26: tidemark.v1.CheckQueryResponse.until_position:type_name -> tidemark.v1.Position
-	0,  // 27: tidemark.v1.EventTypes.ListEventTypes:input_type -> tidemark.v1.ListEventTypesRequest
-	5,  // 28: tidemark.v1.EventTypes.DeclareSchemas:input_type -> tidemark.v1.DeclareSchemasRequest
-	8,  // 29: tidemark.v1.EventTypes.RetireSchema:input_type -> tidemark.v1.RetireSchemaRequest
-	10, // 30: tidemark.v1.EventTypes.SetSchemaMode:input_type -> tidemark.v1.SetSchemaModeRequest
-	13, // 31: tidemark.v1.EventTypes.ListSchemas:input_type -> tidemark.v1.ListSchemasRequest
-	15, // 32: tidemark.v1.EventTypes.ValidateEvents:input_type -> tidemark.v1.ValidateEventsRequest
-	18, // 33: tidemark.v1.EventTypes.CheckQuery:input_type -> tidemark.v1.CheckQueryRequest
-	1,  // 34: tidemark.v1.EventTypes.ListEventTypes:output_type -> tidemark.v1.ListEventTypesResponse
-	6,  // 35: tidemark.v1.EventTypes.DeclareSchemas:output_type -> tidemark.v1.DeclareSchemasResponse
-	9,  // 36: tidemark.v1.EventTypes.RetireSchema:output_type -> tidemark.v1.RetireSchemaResponse
-	11, // 37: tidemark.v1.EventTypes.SetSchemaMode:output_type -> tidemark.v1.SetSchemaModeResponse
-	14, // 38: tidemark.v1.EventTypes.ListSchemas:output_type -> tidemark.v1.ListSchemasResponse
-	16, // 39: tidemark.v1.EventTypes.ValidateEvents:output_type -> tidemark.v1.ValidateEventsResponse
-	19, // 40: tidemark.v1.EventTypes.CheckQuery:output_type -> tidemark.v1.CheckQueryResponse
-	34, // [34:41] is the sub-list for method output_type
-	27, // [27:34] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	25, // 11: tidemark.v1.DeclareSchemasResponse.coded_warnings:type_name -> tidemark.v1.Warning
+	24, // 12: tidemark.v1.SetSchemaModeRequest.mode:type_name -> tidemark.v1.SchemaMode
+	12, // 13: tidemark.v1.SetSchemaModeRequest.progress:type_name -> tidemark.v1.SchemaModeProgress
+	12, // 14: tidemark.v1.SetSchemaModeResponse.progress:type_name -> tidemark.v1.SchemaModeProgress
+	22, // 15: tidemark.v1.SchemaModeProgress.until_position:type_name -> tidemark.v1.Position
+	24, // 16: tidemark.v1.SchemaModeProgress.previous_mode:type_name -> tidemark.v1.SchemaMode
+	21, // 17: tidemark.v1.ListSchemasRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	4,  // 18: tidemark.v1.ListSchemasResponse.schemas:type_name -> tidemark.v1.EventTypeSchema
+	24, // 19: tidemark.v1.ListSchemasResponse.mode:type_name -> tidemark.v1.SchemaMode
+	26, // 20: tidemark.v1.ValidateEventsRequest.events:type_name -> tidemark.v1.EventToSave
+	27, // 21: tidemark.v1.ValidateEventsRequest.consistency:type_name -> tidemark.v1.Observation
+	17, // 22: tidemark.v1.ValidateEventsResponse.refused:type_name -> tidemark.v1.RefusedEvent
+	28, // 23: tidemark.v1.CheckQueryRequest.query:type_name -> tidemark.v1.Query
+	4,  // 24: tidemark.v1.CheckQueryRequest.schemas:type_name -> tidemark.v1.EventTypeSchema
+	22, // 25: tidemark.v1.CheckQueryRequest.until_position:type_name -> tidemark.v1.Position
+	20, // 26: tidemark.v1.CheckQueryResponse.findings:type_name -> tidemark.v1.QueryFinding
+	22, // 27: tidemark.v1.CheckQueryResponse.until_position:type_name -> tidemark.v1.Position
+	0,  // 28: tidemark.v1.EventTypes.ListEventTypes:input_type -> tidemark.v1.ListEventTypesRequest
+	5,  // 29: tidemark.v1.EventTypes.DeclareSchemas:input_type -> tidemark.v1.DeclareSchemasRequest
+	8,  // 30: tidemark.v1.EventTypes.RetireSchema:input_type -> tidemark.v1.RetireSchemaRequest
+	10, // 31: tidemark.v1.EventTypes.SetSchemaMode:input_type -> tidemark.v1.SetSchemaModeRequest
+	13, // 32: tidemark.v1.EventTypes.ListSchemas:input_type -> tidemark.v1.ListSchemasRequest
+	15, // 33: tidemark.v1.EventTypes.ValidateEvents:input_type -> tidemark.v1.ValidateEventsRequest
+	18, // 34: tidemark.v1.EventTypes.CheckQuery:input_type -> tidemark.v1.CheckQueryRequest
+	1,  // 35: tidemark.v1.EventTypes.ListEventTypes:output_type -> tidemark.v1.ListEventTypesResponse
+	6,  // 36: tidemark.v1.EventTypes.DeclareSchemas:output_type -> tidemark.v1.DeclareSchemasResponse
+	9,  // 37: tidemark.v1.EventTypes.RetireSchema:output_type -> tidemark.v1.RetireSchemaResponse
+	11, // 38: tidemark.v1.EventTypes.SetSchemaMode:output_type -> tidemark.v1.SetSchemaModeResponse
+	14, // 39: tidemark.v1.EventTypes.ListSchemas:output_type -> tidemark.v1.ListSchemasResponse
+	16, // 40: tidemark.v1.EventTypes.ValidateEvents:output_type -> tidemark.v1.ValidateEventsResponse
+	19, // 41: tidemark.v1.EventTypes.CheckQuery:output_type -> tidemark.v1.CheckQueryResponse
+	35, // [35:42] is the sub-list for method output_type
+	28, // [28:35] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_event_types_proto_init() }

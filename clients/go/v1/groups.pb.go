@@ -273,8 +273,10 @@ type CreateGroupResponse struct {
 	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Set if the request lets retention remove events.
 	Removes *RetentionPreview `protobuf:"bytes,2,opt,name=removes,proto3" json:"removes,omitempty"`
-	// Set if the query lacks a renamed name.
-	Warning       string `protobuf:"bytes,3,opt,name=warning,proto3" json:"warning,omitempty"`
+	// The message of `coded_warnings`.
+	Warning string `protobuf:"bytes,3,opt,name=warning,proto3" json:"warning,omitempty"`
+	// Has one if the query lacks a renamed name.
+	CodedWarnings []*Warning `protobuf:"bytes,4,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -328,6 +330,13 @@ func (x *CreateGroupResponse) GetWarning() string {
 		return x.Warning
 	}
 	return ""
+}
+
+func (x *CreateGroupResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
+	}
+	return nil
 }
 
 // The settings are those of `GroupDefinition`; 0 leaves one as it is.
@@ -661,8 +670,10 @@ type ChangeGroupQueryResponse struct {
 	Passed uint64 `protobuf:"varint,3,opt,name=passed,proto3" json:"passed,omitempty"`
 	// False if counting would have taken more than one page of a read may. Both numbers are lower bounds then.
 	IsExact bool `protobuf:"varint,4,opt,name=is_exact,json=isExact,proto3" json:"is_exact,omitempty"`
-	// Set if the query lacks a renamed name.
-	Warning       string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
+	// The message of `coded_warnings`.
+	Warning string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
+	// Has one if the query lacks a renamed name.
+	CodedWarnings []*Warning `protobuf:"bytes,6,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -730,6 +741,13 @@ func (x *ChangeGroupQueryResponse) GetWarning() string {
 		return x.Warning
 	}
 	return ""
+}
+
+func (x *ChangeGroupQueryResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
+	}
+	return nil
 }
 
 type SkipBacklogRequest struct {
@@ -1268,7 +1286,7 @@ type Group struct {
 	Redelivered uint64      `protobuf:"varint,11,opt,name=redelivered,proto3" json:"redelivered,omitempty"`
 	Consumers   []*Consumer `protobuf:"bytes,12,rep,name=consumers,proto3" json:"consumers,omitempty"`
 	// The incarnation of the group's boundary. An import keeps the epochs of groups, so only incarnation and epoch
-	// together identify a group. 0: the node runs an earlier release, which also lacks the verdict `release`.
+	// together identify a group.
 	Incarnation uint64 `protobuf:"varint,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// False if counting the backlog would have taken more than one page of a read may, or the caller may not read its events.
 	BacklogIsExact bool `protobuf:"varint,14,opt,name=backlog_is_exact,json=backlogIsExact,proto3" json:"backlog_is_exact,omitempty"`
@@ -2072,11 +2090,10 @@ type ConsumeOpen struct {
 	// permission. Do not set it when you reconnect, or the consumers of two releases would undo each other's change.
 	ChangeQuery bool `protobuf:"varint,7,opt,name=change_query,json=changeQuery,proto3" json:"change_query,omitempty"`
 	// Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. The new
-	// stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
+	// stream gets deliveries with `is_carried_over`.
 	// A worker must settle every delivery, also one that has timed out: until then, it does not get that event again.
 	WorkerId []byte `protobuf:"bytes,8,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	// Compare the group with `create`, but do not create it. That always holds for a caller without the permission MANAGE.
-	// A leader below feature level 31 ignores it.
 	MustExist     bool `protobuf:"varint,9,opt,name=must_exist,json=mustExist,proto3" json:"must_exist,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2424,10 +2441,10 @@ type Nack struct {
 	DelayMs *uint64 `protobuf:"varint,1,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
 	// If the event is parked, the first 512 bytes are stored.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The delay is at least the group's backoff, and gets up to a quarter of jitter. A node of an earlier release ignores this.
+	// The delay is at least the group's backoff, and gets up to a quarter of jitter.
 	BacksOff bool `protobuf:"varint,3,opt,name=backs_off,json=backsOff,proto3" json:"backs_off,omitempty"`
 	// The failure is not the event's: it is delivered again as the same attempt, and its backoff still doubles. A new leader forgets
-	// the delay. A node of an earlier release counts the attempt.
+	// the delay.
 	KeepsAttempt  bool `protobuf:"varint,4,opt,name=keeps_attempt,json=keepsAttempt,proto3" json:"keeps_attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2733,9 +2750,11 @@ type ConsumeStarted struct {
 	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// Absent for a fan-out.
 	Group *Group `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// For people: how the group's query or `ordered_by` differs from `create`, or which events a change of the query has passed.
-	// Empty: in no way. Absent: the node runs an earlier release, which also ignores `change_query`.
-	Difference    *string `protobuf:"bytes,3,opt,name=difference,proto3,oneof" json:"difference,omitempty"`
+	// The messages of `coded_warnings`, joined by semicolons.
+	Difference *string `protobuf:"bytes,3,opt,name=difference,proto3,oneof" json:"difference,omitempty"`
+	// How the group's query or `ordered_by` differs from `create`, which events a change of the query has passed, and which renamed
+	// names the query lacks.
+	CodedWarnings []*Warning `protobuf:"bytes,4,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2789,6 +2808,13 @@ func (x *ConsumeStarted) GetDifference() string {
 		return *x.Difference
 	}
 	return ""
+}
+
+func (x *ConsumeStarted) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
+	}
+	return nil
 }
 
 type Deliveries struct {
@@ -3016,11 +3042,12 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"definition\x18\x02 \x01(\v2\x1c.tidemark.v1.GroupDefinitionR\n" +
 	"definition\x12<\n" +
 	"\x0eafter_position\x18\x03 \x01(\v2\x15.tidemark.v1.PositionR\rafterPosition\x12\x18\n" +
-	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\x92\x01\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\xcf\x01\n" +
 	"\x13CreateGroupResponse\x12(\n" +
 	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\x127\n" +
 	"\aremoves\x18\x02 \x01(\v2\x1d.tidemark.v1.RetentionPreviewR\aremoves\x12\x18\n" +
-	"\awarning\x18\x03 \x01(\tR\awarning\"\x8f\x02\n" +
+	"\awarning\x18\x03 \x01(\tR\awarning\x12;\n" +
+	"\x0ecoded_warnings\x18\x04 \x03(\v2\x14.tidemark.v1.WarningR\rcodedWarnings\"\x8f\x02\n" +
 	"\x12ChangeGroupRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12$\n" +
@@ -3042,13 +3069,14 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
 	"\x05query\x18\x03 \x01(\v2\x12.tidemark.v1.QueryR\x05query\x12\x18\n" +
-	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\xab\x01\n" +
+	"\aconfirm\x18\x04 \x01(\bR\aconfirm\"\xe8\x01\n" +
 	"\x18ChangeGroupQueryResponse\x12(\n" +
 	"\x05group\x18\x01 \x01(\v2\x12.tidemark.v1.GroupR\x05group\x12\x18\n" +
 	"\adropped\x18\x02 \x01(\x04R\adropped\x12\x16\n" +
 	"\x06passed\x18\x03 \x01(\x04R\x06passed\x12\x19\n" +
 	"\bis_exact\x18\x04 \x01(\bR\aisExact\x12\x18\n" +
-	"\awarning\x18\x05 \x01(\tR\awarning\"\x9c\x01\n" +
+	"\awarning\x18\x05 \x01(\tR\awarning\x12;\n" +
+	"\x0ecoded_warnings\x18\x06 \x03(\v2\x14.tidemark.v1.WarningR\rcodedWarnings\"\x9c\x01\n" +
 	"\x12SkipBacklogRequest\x12\x1a\n" +
 	"\bboundary\x18\x01 \x01(\tR\bboundary\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12<\n" +
@@ -3192,13 +3220,14 @@ const file_tidemark_v1_groups_proto_rawDesc = "" +
 	"deliveries\x127\n" +
 	"\asettled\x18\x03 \x01(\v2\x1b.tidemark.v1.SettleResponseH\x00R\asettled\x12=\n" +
 	"\theartbeat\x18\x04 \x01(\v2\x1d.tidemark.v1.ConsumeHeartbeatH\x00R\theartbeatB\x06\n" +
-	"\x04item\"\x87\x01\n" +
+	"\x04item\"\xc4\x01\n" +
 	"\x0eConsumeStarted\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12(\n" +
 	"\x05group\x18\x02 \x01(\v2\x12.tidemark.v1.GroupR\x05group\x12#\n" +
 	"\n" +
 	"difference\x18\x03 \x01(\tH\x00R\n" +
-	"difference\x88\x01\x01B\r\n" +
+	"difference\x88\x01\x01\x12;\n" +
+	"\x0ecoded_warnings\x18\x04 \x03(\v2\x14.tidemark.v1.WarningR\rcodedWarningsB\r\n" +
 	"\v_difference\"C\n" +
 	"\n" +
 	"Deliveries\x125\n" +
@@ -3299,9 +3328,10 @@ var file_tidemark_v1_groups_proto_goTypes = []any{
 	(*Query)(nil),                    // 42: tidemark.v1.Query
 	(*Position)(nil),                 // 43: tidemark.v1.Position
 	(*RetentionPreview)(nil),         // 44: tidemark.v1.RetentionPreview
-	(*timestamppb.Timestamp)(nil),    // 45: google.protobuf.Timestamp
-	(*ReadConsistency)(nil),          // 46: tidemark.v1.ReadConsistency
-	(*Event)(nil),                    // 47: tidemark.v1.Event
+	(*Warning)(nil),                  // 45: tidemark.v1.Warning
+	(*timestamppb.Timestamp)(nil),    // 46: google.protobuf.Timestamp
+	(*ReadConsistency)(nil),          // 47: tidemark.v1.ReadConsistency
+	(*Event)(nil),                    // 48: tidemark.v1.Event
 }
 var file_tidemark_v1_groups_proto_depIdxs = []int32{
 	42, // 0: tidemark.v1.GroupDefinition.query:type_name -> tidemark.v1.Query
@@ -3309,85 +3339,88 @@ var file_tidemark_v1_groups_proto_depIdxs = []int32{
 	43, // 2: tidemark.v1.CreateGroupRequest.after_position:type_name -> tidemark.v1.Position
 	18, // 3: tidemark.v1.CreateGroupResponse.group:type_name -> tidemark.v1.Group
 	44, // 4: tidemark.v1.CreateGroupResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	18, // 5: tidemark.v1.ChangeGroupResponse.group:type_name -> tidemark.v1.Group
-	43, // 6: tidemark.v1.RewindGroupRequest.after_position:type_name -> tidemark.v1.Position
-	45, // 7: tidemark.v1.RewindGroupRequest.since:type_name -> google.protobuf.Timestamp
-	18, // 8: tidemark.v1.RewindGroupResponse.group:type_name -> tidemark.v1.Group
-	42, // 9: tidemark.v1.ChangeGroupQueryRequest.query:type_name -> tidemark.v1.Query
-	18, // 10: tidemark.v1.ChangeGroupQueryResponse.group:type_name -> tidemark.v1.Group
-	43, // 11: tidemark.v1.SkipBacklogRequest.until_position:type_name -> tidemark.v1.Position
-	18, // 12: tidemark.v1.SkipBacklogResponse.group:type_name -> tidemark.v1.Group
-	43, // 13: tidemark.v1.SkipBacklogResponse.until_position:type_name -> tidemark.v1.Position
-	44, // 14: tidemark.v1.SkipBacklogResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	44, // 15: tidemark.v1.DeleteGroupResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	46, // 16: tidemark.v1.GetGroupRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	18, // 17: tidemark.v1.GetGroupResponse.group:type_name -> tidemark.v1.Group
-	46, // 18: tidemark.v1.ListGroupsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	18, // 19: tidemark.v1.ListGroupsResponse.groups:type_name -> tidemark.v1.Group
-	1,  // 20: tidemark.v1.Group.definition:type_name -> tidemark.v1.GroupDefinition
-	45, // 21: tidemark.v1.Group.created_at:type_name -> google.protobuf.Timestamp
-	43, // 22: tidemark.v1.Group.floor:type_name -> tidemark.v1.Position
-	19, // 23: tidemark.v1.Group.consumers:type_name -> tidemark.v1.Consumer
-	43, // 24: tidemark.v1.ListParkedRequest.from_position:type_name -> tidemark.v1.Position
-	46, // 25: tidemark.v1.ListParkedRequest.consistency:type_name -> tidemark.v1.ReadConsistency
-	22, // 26: tidemark.v1.ListParkedResponse.events:type_name -> tidemark.v1.ParkedEvent
-	43, // 27: tidemark.v1.ListParkedResponse.next_position:type_name -> tidemark.v1.Position
-	47, // 28: tidemark.v1.ParkedEvent.event:type_name -> tidemark.v1.Event
-	43, // 29: tidemark.v1.ParkedEvent.position:type_name -> tidemark.v1.Position
-	45, // 30: tidemark.v1.ParkedEvent.parked_at:type_name -> google.protobuf.Timestamp
-	43, // 31: tidemark.v1.ReplayParkedRequest.first:type_name -> tidemark.v1.Position
-	43, // 32: tidemark.v1.ReplayParkedRequest.last:type_name -> tidemark.v1.Position
-	43, // 33: tidemark.v1.ReplayParkedResponse.next_position:type_name -> tidemark.v1.Position
-	43, // 34: tidemark.v1.PurgeParkedRequest.first:type_name -> tidemark.v1.Position
-	43, // 35: tidemark.v1.PurgeParkedRequest.last:type_name -> tidemark.v1.Position
-	44, // 36: tidemark.v1.PurgeParkedResponse.removes:type_name -> tidemark.v1.RetentionPreview
-	28, // 37: tidemark.v1.ConsumeRequest.open:type_name -> tidemark.v1.ConsumeOpen
-	29, // 38: tidemark.v1.ConsumeRequest.settle:type_name -> tidemark.v1.SettleRequest
-	1,  // 39: tidemark.v1.ConsumeOpen.create:type_name -> tidemark.v1.GroupDefinition
-	43, // 40: tidemark.v1.ConsumeOpen.after_position:type_name -> tidemark.v1.Position
-	30, // 41: tidemark.v1.SettleRequest.deliveries:type_name -> tidemark.v1.DeliveryTag
-	31, // 42: tidemark.v1.SettleRequest.ack:type_name -> tidemark.v1.Ack
-	32, // 43: tidemark.v1.SettleRequest.nack:type_name -> tidemark.v1.Nack
-	33, // 44: tidemark.v1.SettleRequest.extend:type_name -> tidemark.v1.Extend
-	35, // 45: tidemark.v1.SettleRequest.park:type_name -> tidemark.v1.Park
-	34, // 46: tidemark.v1.SettleRequest.release:type_name -> tidemark.v1.Release
-	37, // 47: tidemark.v1.ConsumeResponse.started:type_name -> tidemark.v1.ConsumeStarted
-	38, // 48: tidemark.v1.ConsumeResponse.deliveries:type_name -> tidemark.v1.Deliveries
-	40, // 49: tidemark.v1.ConsumeResponse.settled:type_name -> tidemark.v1.SettleResponse
-	41, // 50: tidemark.v1.ConsumeResponse.heartbeat:type_name -> tidemark.v1.ConsumeHeartbeat
-	18, // 51: tidemark.v1.ConsumeStarted.group:type_name -> tidemark.v1.Group
-	39, // 52: tidemark.v1.Deliveries.deliveries:type_name -> tidemark.v1.Delivery
-	47, // 53: tidemark.v1.Delivery.event:type_name -> tidemark.v1.Event
-	0,  // 54: tidemark.v1.SettleResponse.results:type_name -> tidemark.v1.SettleResult
-	2,  // 55: tidemark.v1.Groups.CreateGroup:input_type -> tidemark.v1.CreateGroupRequest
-	12, // 56: tidemark.v1.Groups.DeleteGroup:input_type -> tidemark.v1.DeleteGroupRequest
-	14, // 57: tidemark.v1.Groups.GetGroup:input_type -> tidemark.v1.GetGroupRequest
-	16, // 58: tidemark.v1.Groups.ListGroups:input_type -> tidemark.v1.ListGroupsRequest
-	20, // 59: tidemark.v1.Groups.ListParked:input_type -> tidemark.v1.ListParkedRequest
-	23, // 60: tidemark.v1.Groups.ReplayParked:input_type -> tidemark.v1.ReplayParkedRequest
-	25, // 61: tidemark.v1.Groups.PurgeParked:input_type -> tidemark.v1.PurgeParkedRequest
-	27, // 62: tidemark.v1.Groups.Consume:input_type -> tidemark.v1.ConsumeRequest
-	4,  // 63: tidemark.v1.Groups.ChangeGroup:input_type -> tidemark.v1.ChangeGroupRequest
-	6,  // 64: tidemark.v1.Groups.RewindGroup:input_type -> tidemark.v1.RewindGroupRequest
-	8,  // 65: tidemark.v1.Groups.ChangeGroupQuery:input_type -> tidemark.v1.ChangeGroupQueryRequest
-	10, // 66: tidemark.v1.Groups.SkipBacklog:input_type -> tidemark.v1.SkipBacklogRequest
-	3,  // 67: tidemark.v1.Groups.CreateGroup:output_type -> tidemark.v1.CreateGroupResponse
-	13, // 68: tidemark.v1.Groups.DeleteGroup:output_type -> tidemark.v1.DeleteGroupResponse
-	15, // 69: tidemark.v1.Groups.GetGroup:output_type -> tidemark.v1.GetGroupResponse
-	17, // 70: tidemark.v1.Groups.ListGroups:output_type -> tidemark.v1.ListGroupsResponse
-	21, // 71: tidemark.v1.Groups.ListParked:output_type -> tidemark.v1.ListParkedResponse
-	24, // 72: tidemark.v1.Groups.ReplayParked:output_type -> tidemark.v1.ReplayParkedResponse
-	26, // 73: tidemark.v1.Groups.PurgeParked:output_type -> tidemark.v1.PurgeParkedResponse
-	36, // 74: tidemark.v1.Groups.Consume:output_type -> tidemark.v1.ConsumeResponse
-	5,  // 75: tidemark.v1.Groups.ChangeGroup:output_type -> tidemark.v1.ChangeGroupResponse
-	7,  // 76: tidemark.v1.Groups.RewindGroup:output_type -> tidemark.v1.RewindGroupResponse
-	9,  // 77: tidemark.v1.Groups.ChangeGroupQuery:output_type -> tidemark.v1.ChangeGroupQueryResponse
-	11, // 78: tidemark.v1.Groups.SkipBacklog:output_type -> tidemark.v1.SkipBacklogResponse
-	67, // [67:79] is the sub-list for method output_type
-	55, // [55:67] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	45, // 5: tidemark.v1.CreateGroupResponse.coded_warnings:type_name -> tidemark.v1.Warning
+	18, // 6: tidemark.v1.ChangeGroupResponse.group:type_name -> tidemark.v1.Group
+	43, // 7: tidemark.v1.RewindGroupRequest.after_position:type_name -> tidemark.v1.Position
+	46, // 8: tidemark.v1.RewindGroupRequest.since:type_name -> google.protobuf.Timestamp
+	18, // 9: tidemark.v1.RewindGroupResponse.group:type_name -> tidemark.v1.Group
+	42, // 10: tidemark.v1.ChangeGroupQueryRequest.query:type_name -> tidemark.v1.Query
+	18, // 11: tidemark.v1.ChangeGroupQueryResponse.group:type_name -> tidemark.v1.Group
+	45, // 12: tidemark.v1.ChangeGroupQueryResponse.coded_warnings:type_name -> tidemark.v1.Warning
+	43, // 13: tidemark.v1.SkipBacklogRequest.until_position:type_name -> tidemark.v1.Position
+	18, // 14: tidemark.v1.SkipBacklogResponse.group:type_name -> tidemark.v1.Group
+	43, // 15: tidemark.v1.SkipBacklogResponse.until_position:type_name -> tidemark.v1.Position
+	44, // 16: tidemark.v1.SkipBacklogResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	44, // 17: tidemark.v1.DeleteGroupResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	47, // 18: tidemark.v1.GetGroupRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	18, // 19: tidemark.v1.GetGroupResponse.group:type_name -> tidemark.v1.Group
+	47, // 20: tidemark.v1.ListGroupsRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	18, // 21: tidemark.v1.ListGroupsResponse.groups:type_name -> tidemark.v1.Group
+	1,  // 22: tidemark.v1.Group.definition:type_name -> tidemark.v1.GroupDefinition
+	46, // 23: tidemark.v1.Group.created_at:type_name -> google.protobuf.Timestamp
+	43, // 24: tidemark.v1.Group.floor:type_name -> tidemark.v1.Position
+	19, // 25: tidemark.v1.Group.consumers:type_name -> tidemark.v1.Consumer
+	43, // 26: tidemark.v1.ListParkedRequest.from_position:type_name -> tidemark.v1.Position
+	47, // 27: tidemark.v1.ListParkedRequest.consistency:type_name -> tidemark.v1.ReadConsistency
+	22, // 28: tidemark.v1.ListParkedResponse.events:type_name -> tidemark.v1.ParkedEvent
+	43, // 29: tidemark.v1.ListParkedResponse.next_position:type_name -> tidemark.v1.Position
+	48, // 30: tidemark.v1.ParkedEvent.event:type_name -> tidemark.v1.Event
+	43, // 31: tidemark.v1.ParkedEvent.position:type_name -> tidemark.v1.Position
+	46, // 32: tidemark.v1.ParkedEvent.parked_at:type_name -> google.protobuf.Timestamp
+	43, // 33: tidemark.v1.ReplayParkedRequest.first:type_name -> tidemark.v1.Position
+	43, // 34: tidemark.v1.ReplayParkedRequest.last:type_name -> tidemark.v1.Position
+	43, // 35: tidemark.v1.ReplayParkedResponse.next_position:type_name -> tidemark.v1.Position
+	43, // 36: tidemark.v1.PurgeParkedRequest.first:type_name -> tidemark.v1.Position
+	43, // 37: tidemark.v1.PurgeParkedRequest.last:type_name -> tidemark.v1.Position
+	44, // 38: tidemark.v1.PurgeParkedResponse.removes:type_name -> tidemark.v1.RetentionPreview
+	28, // 39: tidemark.v1.ConsumeRequest.open:type_name -> tidemark.v1.ConsumeOpen
+	29, // 40: tidemark.v1.ConsumeRequest.settle:type_name -> tidemark.v1.SettleRequest
+	1,  // 41: tidemark.v1.ConsumeOpen.create:type_name -> tidemark.v1.GroupDefinition
+	43, // 42: tidemark.v1.ConsumeOpen.after_position:type_name -> tidemark.v1.Position
+	30, // 43: tidemark.v1.SettleRequest.deliveries:type_name -> tidemark.v1.DeliveryTag
+	31, // 44: tidemark.v1.SettleRequest.ack:type_name -> tidemark.v1.Ack
+	32, // 45: tidemark.v1.SettleRequest.nack:type_name -> tidemark.v1.Nack
+	33, // 46: tidemark.v1.SettleRequest.extend:type_name -> tidemark.v1.Extend
+	35, // 47: tidemark.v1.SettleRequest.park:type_name -> tidemark.v1.Park
+	34, // 48: tidemark.v1.SettleRequest.release:type_name -> tidemark.v1.Release
+	37, // 49: tidemark.v1.ConsumeResponse.started:type_name -> tidemark.v1.ConsumeStarted
+	38, // 50: tidemark.v1.ConsumeResponse.deliveries:type_name -> tidemark.v1.Deliveries
+	40, // 51: tidemark.v1.ConsumeResponse.settled:type_name -> tidemark.v1.SettleResponse
+	41, // 52: tidemark.v1.ConsumeResponse.heartbeat:type_name -> tidemark.v1.ConsumeHeartbeat
+	18, // 53: tidemark.v1.ConsumeStarted.group:type_name -> tidemark.v1.Group
+	45, // 54: tidemark.v1.ConsumeStarted.coded_warnings:type_name -> tidemark.v1.Warning
+	39, // 55: tidemark.v1.Deliveries.deliveries:type_name -> tidemark.v1.Delivery
+	48, // 56: tidemark.v1.Delivery.event:type_name -> tidemark.v1.Event
+	0,  // 57: tidemark.v1.SettleResponse.results:type_name -> tidemark.v1.SettleResult
+	2,  // 58: tidemark.v1.Groups.CreateGroup:input_type -> tidemark.v1.CreateGroupRequest
+	12, // 59: tidemark.v1.Groups.DeleteGroup:input_type -> tidemark.v1.DeleteGroupRequest
+	14, // 60: tidemark.v1.Groups.GetGroup:input_type -> tidemark.v1.GetGroupRequest
+	16, // 61: tidemark.v1.Groups.ListGroups:input_type -> tidemark.v1.ListGroupsRequest
+	20, // 62: tidemark.v1.Groups.ListParked:input_type -> tidemark.v1.ListParkedRequest
+	23, // 63: tidemark.v1.Groups.ReplayParked:input_type -> tidemark.v1.ReplayParkedRequest
+	25, // 64: tidemark.v1.Groups.PurgeParked:input_type -> tidemark.v1.PurgeParkedRequest
+	27, // 65: tidemark.v1.Groups.Consume:input_type -> tidemark.v1.ConsumeRequest
+	4,  // 66: tidemark.v1.Groups.ChangeGroup:input_type -> tidemark.v1.ChangeGroupRequest
+	6,  // 67: tidemark.v1.Groups.RewindGroup:input_type -> tidemark.v1.RewindGroupRequest
+	8,  // 68: tidemark.v1.Groups.ChangeGroupQuery:input_type -> tidemark.v1.ChangeGroupQueryRequest
+	10, // 69: tidemark.v1.Groups.SkipBacklog:input_type -> tidemark.v1.SkipBacklogRequest
+	3,  // 70: tidemark.v1.Groups.CreateGroup:output_type -> tidemark.v1.CreateGroupResponse
+	13, // 71: tidemark.v1.Groups.DeleteGroup:output_type -> tidemark.v1.DeleteGroupResponse
+	15, // 72: tidemark.v1.Groups.GetGroup:output_type -> tidemark.v1.GetGroupResponse
+	17, // 73: tidemark.v1.Groups.ListGroups:output_type -> tidemark.v1.ListGroupsResponse
+	21, // 74: tidemark.v1.Groups.ListParked:output_type -> tidemark.v1.ListParkedResponse
+	24, // 75: tidemark.v1.Groups.ReplayParked:output_type -> tidemark.v1.ReplayParkedResponse
+	26, // 76: tidemark.v1.Groups.PurgeParked:output_type -> tidemark.v1.PurgeParkedResponse
+	36, // 77: tidemark.v1.Groups.Consume:output_type -> tidemark.v1.ConsumeResponse
+	5,  // 78: tidemark.v1.Groups.ChangeGroup:output_type -> tidemark.v1.ChangeGroupResponse
+	7,  // 79: tidemark.v1.Groups.RewindGroup:output_type -> tidemark.v1.RewindGroupResponse
+	9,  // 80: tidemark.v1.Groups.ChangeGroupQuery:output_type -> tidemark.v1.ChangeGroupQueryResponse
+	11, // 81: tidemark.v1.Groups.SkipBacklog:output_type -> tidemark.v1.SkipBacklogResponse
+	70, // [70:82] is the sub-list for method output_type
+	58, // [58:70] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_groups_proto_init() }

@@ -247,7 +247,7 @@ type IndexDefinition struct {
 	// Instead of `conditions`: any query of at most 64 tags. Answers use it for what `conditions` with keys cannot say.
 	Where *Query `protobuf:"bytes,5,opt,name=where,proto3" json:"where,omitempty"`
 	// The index stores a copy of each event, so a context is read with one search. It leaves out an event whose copies
-	// in it would exceed 8 KiB. Needs feature level 32. A node below that level ignores the field, and returns it unset.
+	// in it would exceed 8 KiB.
 	HoldsEvents   bool `protobuf:"varint,6,opt,name=holds_events,json=holdsEvents,proto3" json:"holds_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

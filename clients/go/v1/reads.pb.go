@@ -25,7 +25,7 @@ type GetEventsStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Chosen by the caller, returned with the answer; unique among its unanswered requests.
 	RequestId uint64 `protobuf:"varint,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Set one of `read`, `latest` and `write_result`. Older nodes refuse the last two as invalid.
+	// Set one of `read`, `latest` and `write_result`.
 	Read *GetEventsRequest `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
 	// The timeout of this read. 0: the server's default.
 	TimeoutMs     uint32                      `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`

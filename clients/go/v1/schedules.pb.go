@@ -112,7 +112,7 @@ type ListScheduledResponse struct {
 	ReadState *ReadState `protobuf:"bytes,4,opt,name=read_state,json=readState,proto3" json:"read_state,omitempty"`
 	// Where the last scheduled event stands. A listing has all that were there at its first page once `next_position` is after this.
 	LastPosition *Position `protobuf:"bytes,5,opt,name=last_position,json=lastPosition,proto3" json:"last_position,omitempty"`
-	// The request has a query, and the node has applied it. A node of an earlier release ignores queries.
+	// The request has a query, and the node has applied it.
 	IsFiltered    bool `protobuf:"varint,6,opt,name=is_filtered,json=isFiltered,proto3" json:"is_filtered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

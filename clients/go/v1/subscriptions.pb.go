@@ -321,7 +321,7 @@ type EventBatch struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Events []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// Only in a subscription. False: the batch ends with a whole save. True: its last save may go on in the next batch, and
-	// `CaughtUp` follows the last of these batches. Absent: the node runs an earlier release.
+	// `CaughtUp` follows the last of these batches.
 	HasMore       *bool `protobuf:"varint,2,opt,name=has_more,json=hasMore,proto3,oneof" json:"has_more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

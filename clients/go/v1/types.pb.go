@@ -363,6 +363,125 @@ func (UnknownCause) EnumDescriptor() ([]byte, []int) {
 	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{3}
 }
 
+type WarningCode int32
+
+const (
+	WarningCode_WARNING_CODE_UNSPECIFIED WarningCode = 0
+	// No event matches the query of an erasure.
+	WarningCode_WARNING_CODE_NO_MATCH WarningCode = 1
+	// Events match the query of an erasure, but none has anything to remove.
+	WarningCode_WARNING_CODE_NOTHING_TO_REMOVE WarningCode = 2
+	// No matching event has one of the fields of an erasure. Subject: that entry of `fields`, as the request has it.
+	WarningCode_WARNING_CODE_FIELD_NOT_FOUND WarningCode = 3
+	// An erasure leaves a name that may mean the same as an erased one, because of a rename or of its case.
+	WarningCode_WARNING_CODE_AMBIGUOUS_NAME WarningCode = 4
+	// An erasure removes a field that a schema requires. Subject: the event type.
+	WarningCode_WARNING_CODE_REQUIRED_FIELD_REMOVED WarningCode = 5
+	// The report of an erasure may lack places that keep a removed value.
+	WarningCode_WARNING_CODE_SEARCH_INCOMPLETE WarningCode = 6
+	// A new schema restricts what other schemas of its type accept. Subject: the event type.
+	WarningCode_WARNING_CODE_SCHEMA_NARROWED WarningCode = 7
+	// The schemas of one type disagree about a field. Subject: the event type.
+	WarningCode_WARNING_CODE_SCHEMAS_DISAGREE WarningCode = 8
+	// A schema has keywords that do not count. Subject: the event type.
+	WarningCode_WARNING_CODE_KEYWORD_IGNORED WarningCode = 9
+	// A schema accepts every object. Subject: the event type.
+	WarningCode_WARNING_CODE_SCHEMA_ACCEPTS_EVERYTHING WarningCode = 10
+	// A schema of the request is retired. Subject: the event type.
+	WarningCode_WARNING_CODE_SCHEMA_RETIRED WarningCode = 11
+	// The boundary lacks schemas that the caller may not declare. Clients add this one; a node never sends it.
+	WarningCode_WARNING_CODE_SCHEMAS_NOT_DECLARED WarningCode = 12
+	// A stored reader, such as a consumer group, misses a renamed name.
+	WarningCode_WARNING_CODE_RENAME_MISSED WarningCode = 13
+	// A renamed field has no index, so conditions on it search the whole history.
+	WarningCode_WARNING_CODE_RENAME_NOT_INDEXED WarningCode = 14
+	// The boundary gets an index for a renamed name.
+	WarningCode_WARNING_CODE_INDEX_ADDED WarningCode = 15
+	// The group has another query than the consumer expects.
+	WarningCode_WARNING_CODE_QUERY_DIFFERS WarningCode = 16
+	// The group has another `ordered_by` than the consumer expects.
+	WarningCode_WARNING_CODE_ORDER_DIFFERS WarningCode = 17
+	// The new query of a group matches events that the group has passed.
+	WarningCode_WARNING_CODE_EVENTS_PASSED WarningCode = 18
+	// A strict boundary would refuse the query as a condition.
+	WarningCode_WARNING_CODE_CONDITION_REFUSED WarningCode = 19
+)
+
+// Enum value maps for WarningCode.
+var (
+	WarningCode_name = map[int32]string{
+		0:  "WARNING_CODE_UNSPECIFIED",
+		1:  "WARNING_CODE_NO_MATCH",
+		2:  "WARNING_CODE_NOTHING_TO_REMOVE",
+		3:  "WARNING_CODE_FIELD_NOT_FOUND",
+		4:  "WARNING_CODE_AMBIGUOUS_NAME",
+		5:  "WARNING_CODE_REQUIRED_FIELD_REMOVED",
+		6:  "WARNING_CODE_SEARCH_INCOMPLETE",
+		7:  "WARNING_CODE_SCHEMA_NARROWED",
+		8:  "WARNING_CODE_SCHEMAS_DISAGREE",
+		9:  "WARNING_CODE_KEYWORD_IGNORED",
+		10: "WARNING_CODE_SCHEMA_ACCEPTS_EVERYTHING",
+		11: "WARNING_CODE_SCHEMA_RETIRED",
+		12: "WARNING_CODE_SCHEMAS_NOT_DECLARED",
+		13: "WARNING_CODE_RENAME_MISSED",
+		14: "WARNING_CODE_RENAME_NOT_INDEXED",
+		15: "WARNING_CODE_INDEX_ADDED",
+		16: "WARNING_CODE_QUERY_DIFFERS",
+		17: "WARNING_CODE_ORDER_DIFFERS",
+		18: "WARNING_CODE_EVENTS_PASSED",
+		19: "WARNING_CODE_CONDITION_REFUSED",
+	}
+	WarningCode_value = map[string]int32{
+		"WARNING_CODE_UNSPECIFIED":               0,
+		"WARNING_CODE_NO_MATCH":                  1,
+		"WARNING_CODE_NOTHING_TO_REMOVE":         2,
+		"WARNING_CODE_FIELD_NOT_FOUND":           3,
+		"WARNING_CODE_AMBIGUOUS_NAME":            4,
+		"WARNING_CODE_REQUIRED_FIELD_REMOVED":    5,
+		"WARNING_CODE_SEARCH_INCOMPLETE":         6,
+		"WARNING_CODE_SCHEMA_NARROWED":           7,
+		"WARNING_CODE_SCHEMAS_DISAGREE":          8,
+		"WARNING_CODE_KEYWORD_IGNORED":           9,
+		"WARNING_CODE_SCHEMA_ACCEPTS_EVERYTHING": 10,
+		"WARNING_CODE_SCHEMA_RETIRED":            11,
+		"WARNING_CODE_SCHEMAS_NOT_DECLARED":      12,
+		"WARNING_CODE_RENAME_MISSED":             13,
+		"WARNING_CODE_RENAME_NOT_INDEXED":        14,
+		"WARNING_CODE_INDEX_ADDED":               15,
+		"WARNING_CODE_QUERY_DIFFERS":             16,
+		"WARNING_CODE_ORDER_DIFFERS":             17,
+		"WARNING_CODE_EVENTS_PASSED":             18,
+		"WARNING_CODE_CONDITION_REFUSED":         19,
+	}
+)
+
+func (x WarningCode) Enum() *WarningCode {
+	p := new(WarningCode)
+	*p = x
+	return p
+}
+
+func (x WarningCode) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (WarningCode) Descriptor() protoreflect.EnumDescriptor {
+	return file_tidemark_v1_types_proto_enumTypes[4].Descriptor()
+}
+
+func (WarningCode) Type() protoreflect.EnumType {
+	return &file_tidemark_v1_types_proto_enumTypes[4]
+}
+
+func (x WarningCode) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use WarningCode.Descriptor instead.
+func (WarningCode) EnumDescriptor() ([]byte, []int) {
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
 // An opaque, ordered token, comparable within one boundary only. (0,0) is the start and is never assigned to
 // an event; (-1,-1) means that nothing matched.
 type Position struct {
@@ -2119,15 +2238,16 @@ func (x *SubscriberBusy) GetRemainingMs() uint64 {
 type ScanBudgetExceeded struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The configuration key: check_scan_keys or check_scan_ms for a save, read_scan_keys or read_scan_ms for a read.
-	// If an index for the query is still being built, " until the build of " and its name follow.
 	Limit   string `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	Maximum uint64 `protobuf:"varint,2,opt,name=maximum,proto3" json:"maximum,omitempty"`
 	// Index of the observation of a save, or of the criterion of a read.
 	Index uint32 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// Fields that an index should cover; empty if no index can help.
-	Fields        []string `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Fields []string `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty"`
+	// The index that will serve the search once it is built; empty if there is none.
+	UnfinishedIndex string `protobuf:"bytes,5,opt,name=unfinished_index,json=unfinishedIndex,proto3" json:"unfinished_index,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ScanBudgetExceeded) Reset() {
@@ -2186,6 +2306,77 @@ func (x *ScanBudgetExceeded) GetFields() []string {
 		return x.Fields
 	}
 	return nil
+}
+
+func (x *ScanBudgetExceeded) GetUnfinishedIndex() string {
+	if x != nil {
+		return x.UnfinishedIndex
+	}
+	return ""
+}
+
+// Something that the caller should know about a request that has succeeded.
+type Warning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What programs act on. Later releases add codes.
+	Code WarningCode `protobuf:"varint,1,opt,name=code,proto3,enum=tidemark.v1.WarningCode" json:"code,omitempty"`
+	// For people. Its words may change in any release.
+	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	// What the warning is about, if its code says so.
+	Subject       string `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Warning) Reset() {
+	*x = Warning{}
+	mi := &file_tidemark_v1_types_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Warning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Warning) ProtoMessage() {}
+
+func (x *Warning) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemark_v1_types_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Warning.ProtoReflect.Descriptor instead.
+func (*Warning) Descriptor() ([]byte, []int) {
+	return file_tidemark_v1_types_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Warning) GetCode() WarningCode {
+	if x != nil {
+		return x.Code
+	}
+	return WarningCode_WARNING_CODE_UNSPECIFIED
+}
+
+func (x *Warning) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *Warning) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
 }
 
 var File_tidemark_v1_types_proto protoreflect.FileDescriptor
@@ -2303,12 +2494,17 @@ const file_tidemark_v1_types_proto_rawDesc = "" +
 	"\x0eSubscriberBusy\x12'\n" +
 	"\x0fsubscriber_name\x18\x01 \x01(\tR\x0esubscriberName\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12!\n" +
-	"\fremaining_ms\x18\x03 \x01(\x04R\vremainingMs\"r\n" +
+	"\fremaining_ms\x18\x03 \x01(\x04R\vremainingMs\"\x9d\x01\n" +
 	"\x12ScanBudgetExceeded\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x18\n" +
 	"\amaximum\x18\x02 \x01(\x04R\amaximum\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\rR\x05index\x12\x16\n" +
-	"\x06fields\x18\x04 \x03(\tR\x06fields*Y\n" +
+	"\x06fields\x18\x04 \x03(\tR\x06fields\x12)\n" +
+	"\x10unfinished_index\x18\x05 \x01(\tR\x0funfinishedIndex\"k\n" +
+	"\aWarning\x12,\n" +
+	"\x04code\x18\x01 \x01(\x0e2\x18.tidemark.v1.WarningCodeR\x04code\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12\x18\n" +
+	"\asubject\x18\x03 \x01(\tR\asubject*Y\n" +
 	"\tDirection\x12\x19\n" +
 	"\x15DIRECTION_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13DIRECTION_ASCENDING\x10\x01\x12\x18\n" +
@@ -2363,7 +2559,29 @@ const file_tidemark_v1_types_proto_rawDesc = "" +
 	"\x19UNKNOWN_CAUSE_UNSPECIFIED\x10\x00\x12!\n" +
 	"\x1dUNKNOWN_CAUSE_LEADERSHIP_LOST\x10\x01\x12\x1a\n" +
 	"\x16UNKNOWN_CAUSE_DEADLINE\x10\x02\x12\x1a\n" +
-	"\x16UNKNOWN_CAUSE_STOPPING\x10\x03b\x06proto3"
+	"\x16UNKNOWN_CAUSE_STOPPING\x10\x03*\xbc\x05\n" +
+	"\vWarningCode\x12\x1c\n" +
+	"\x18WARNING_CODE_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15WARNING_CODE_NO_MATCH\x10\x01\x12\"\n" +
+	"\x1eWARNING_CODE_NOTHING_TO_REMOVE\x10\x02\x12 \n" +
+	"\x1cWARNING_CODE_FIELD_NOT_FOUND\x10\x03\x12\x1f\n" +
+	"\x1bWARNING_CODE_AMBIGUOUS_NAME\x10\x04\x12'\n" +
+	"#WARNING_CODE_REQUIRED_FIELD_REMOVED\x10\x05\x12\"\n" +
+	"\x1eWARNING_CODE_SEARCH_INCOMPLETE\x10\x06\x12 \n" +
+	"\x1cWARNING_CODE_SCHEMA_NARROWED\x10\a\x12!\n" +
+	"\x1dWARNING_CODE_SCHEMAS_DISAGREE\x10\b\x12 \n" +
+	"\x1cWARNING_CODE_KEYWORD_IGNORED\x10\t\x12*\n" +
+	"&WARNING_CODE_SCHEMA_ACCEPTS_EVERYTHING\x10\n" +
+	"\x12\x1f\n" +
+	"\x1bWARNING_CODE_SCHEMA_RETIRED\x10\v\x12%\n" +
+	"!WARNING_CODE_SCHEMAS_NOT_DECLARED\x10\f\x12\x1e\n" +
+	"\x1aWARNING_CODE_RENAME_MISSED\x10\r\x12#\n" +
+	"\x1fWARNING_CODE_RENAME_NOT_INDEXED\x10\x0e\x12\x1c\n" +
+	"\x18WARNING_CODE_INDEX_ADDED\x10\x0f\x12\x1e\n" +
+	"\x1aWARNING_CODE_QUERY_DIFFERS\x10\x10\x12\x1e\n" +
+	"\x1aWARNING_CODE_ORDER_DIFFERS\x10\x11\x12\x1e\n" +
+	"\x1aWARNING_CODE_EVENTS_PASSED\x10\x12\x12\"\n" +
+	"\x1eWARNING_CODE_CONDITION_REFUSED\x10\x13b\x06proto3"
 
 var (
 	file_tidemark_v1_types_proto_rawDescOnce sync.Once
@@ -2377,77 +2595,80 @@ func file_tidemark_v1_types_proto_rawDescGZIP() []byte {
 	return file_tidemark_v1_types_proto_rawDescData
 }
 
-var file_tidemark_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_tidemark_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_tidemark_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_tidemark_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_tidemark_v1_types_proto_goTypes = []any{
 	(Direction)(0),              // 0: tidemark.v1.Direction
 	(Reason)(0),                 // 1: tidemark.v1.Reason
 	(LimitKind)(0),              // 2: tidemark.v1.LimitKind
 	(UnknownCause)(0),           // 3: tidemark.v1.UnknownCause
-	(*Position)(nil),            // 4: tidemark.v1.Position
-	(*Attribute)(nil),           // 5: tidemark.v1.Attribute
-	(*ReadConsistency)(nil),     // 6: tidemark.v1.ReadConsistency
-	(*Linearizable)(nil),        // 7: tidemark.v1.Linearizable
-	(*Local)(nil),               // 8: tidemark.v1.Local
-	(*Optimistic)(nil),          // 9: tidemark.v1.Optimistic
-	(*EarlierRead)(nil),         // 10: tidemark.v1.EarlierRead
-	(*Observation)(nil),         // 11: tidemark.v1.Observation
-	(*Query)(nil),               // 12: tidemark.v1.Query
-	(*Criterion)(nil),           // 13: tidemark.v1.Criterion
-	(*Tag)(nil),                 // 14: tidemark.v1.Tag
-	(*Error)(nil),               // 15: tidemark.v1.Error
-	(*InvalidArgument)(nil),     // 16: tidemark.v1.InvalidArgument
-	(*ContextConflict)(nil),     // 17: tidemark.v1.ContextConflict
-	(*HistoryRemoved)(nil),      // 18: tidemark.v1.HistoryRemoved
-	(*HistoryLost)(nil),         // 19: tidemark.v1.HistoryLost
-	(*BoundaryUnavailable)(nil), // 20: tidemark.v1.BoundaryUnavailable
-	(*LeaderHint)(nil),          // 21: tidemark.v1.LeaderHint
-	(*LimitExceeded)(nil),       // 22: tidemark.v1.LimitExceeded
-	(*NotCaughtUp)(nil),         // 23: tidemark.v1.NotCaughtUp
-	(*OutcomeUnknown)(nil),      // 24: tidemark.v1.OutcomeUnknown
-	(*MemberOutdated)(nil),      // 25: tidemark.v1.MemberOutdated
-	(*Subject)(nil),             // 26: tidemark.v1.Subject
-	(*TrackingNotAdvanced)(nil), // 27: tidemark.v1.TrackingNotAdvanced
-	(*SubscriberBusy)(nil),      // 28: tidemark.v1.SubscriberBusy
-	(*ScanBudgetExceeded)(nil),  // 29: tidemark.v1.ScanBudgetExceeded
+	(WarningCode)(0),            // 4: tidemark.v1.WarningCode
+	(*Position)(nil),            // 5: tidemark.v1.Position
+	(*Attribute)(nil),           // 6: tidemark.v1.Attribute
+	(*ReadConsistency)(nil),     // 7: tidemark.v1.ReadConsistency
+	(*Linearizable)(nil),        // 8: tidemark.v1.Linearizable
+	(*Local)(nil),               // 9: tidemark.v1.Local
+	(*Optimistic)(nil),          // 10: tidemark.v1.Optimistic
+	(*EarlierRead)(nil),         // 11: tidemark.v1.EarlierRead
+	(*Observation)(nil),         // 12: tidemark.v1.Observation
+	(*Query)(nil),               // 13: tidemark.v1.Query
+	(*Criterion)(nil),           // 14: tidemark.v1.Criterion
+	(*Tag)(nil),                 // 15: tidemark.v1.Tag
+	(*Error)(nil),               // 16: tidemark.v1.Error
+	(*InvalidArgument)(nil),     // 17: tidemark.v1.InvalidArgument
+	(*ContextConflict)(nil),     // 18: tidemark.v1.ContextConflict
+	(*HistoryRemoved)(nil),      // 19: tidemark.v1.HistoryRemoved
+	(*HistoryLost)(nil),         // 20: tidemark.v1.HistoryLost
+	(*BoundaryUnavailable)(nil), // 21: tidemark.v1.BoundaryUnavailable
+	(*LeaderHint)(nil),          // 22: tidemark.v1.LeaderHint
+	(*LimitExceeded)(nil),       // 23: tidemark.v1.LimitExceeded
+	(*NotCaughtUp)(nil),         // 24: tidemark.v1.NotCaughtUp
+	(*OutcomeUnknown)(nil),      // 25: tidemark.v1.OutcomeUnknown
+	(*MemberOutdated)(nil),      // 26: tidemark.v1.MemberOutdated
+	(*Subject)(nil),             // 27: tidemark.v1.Subject
+	(*TrackingNotAdvanced)(nil), // 28: tidemark.v1.TrackingNotAdvanced
+	(*SubscriberBusy)(nil),      // 29: tidemark.v1.SubscriberBusy
+	(*ScanBudgetExceeded)(nil),  // 30: tidemark.v1.ScanBudgetExceeded
+	(*Warning)(nil),             // 31: tidemark.v1.Warning
 }
 var file_tidemark_v1_types_proto_depIdxs = []int32{
-	7,  // 0: tidemark.v1.ReadConsistency.linearizable:type_name -> tidemark.v1.Linearizable
-	4,  // 1: tidemark.v1.ReadConsistency.at_least:type_name -> tidemark.v1.Position
-	8,  // 2: tidemark.v1.ReadConsistency.local:type_name -> tidemark.v1.Local
-	10, // 3: tidemark.v1.ReadConsistency.as_fresh_as:type_name -> tidemark.v1.EarlierRead
-	9,  // 4: tidemark.v1.ReadConsistency.optimistic:type_name -> tidemark.v1.Optimistic
-	12, // 5: tidemark.v1.Observation.query:type_name -> tidemark.v1.Query
-	4,  // 6: tidemark.v1.Observation.position:type_name -> tidemark.v1.Position
-	4,  // 7: tidemark.v1.Observation.after:type_name -> tidemark.v1.Position
-	13, // 8: tidemark.v1.Query.criteria:type_name -> tidemark.v1.Criterion
-	14, // 9: tidemark.v1.Criterion.tags:type_name -> tidemark.v1.Tag
+	8,  // 0: tidemark.v1.ReadConsistency.linearizable:type_name -> tidemark.v1.Linearizable
+	5,  // 1: tidemark.v1.ReadConsistency.at_least:type_name -> tidemark.v1.Position
+	9,  // 2: tidemark.v1.ReadConsistency.local:type_name -> tidemark.v1.Local
+	11, // 3: tidemark.v1.ReadConsistency.as_fresh_as:type_name -> tidemark.v1.EarlierRead
+	10, // 4: tidemark.v1.ReadConsistency.optimistic:type_name -> tidemark.v1.Optimistic
+	13, // 5: tidemark.v1.Observation.query:type_name -> tidemark.v1.Query
+	5,  // 6: tidemark.v1.Observation.position:type_name -> tidemark.v1.Position
+	5,  // 7: tidemark.v1.Observation.after:type_name -> tidemark.v1.Position
+	14, // 8: tidemark.v1.Query.criteria:type_name -> tidemark.v1.Criterion
+	15, // 9: tidemark.v1.Criterion.tags:type_name -> tidemark.v1.Tag
 	1,  // 10: tidemark.v1.Error.reason:type_name -> tidemark.v1.Reason
-	16, // 11: tidemark.v1.Error.invalid_argument:type_name -> tidemark.v1.InvalidArgument
-	17, // 12: tidemark.v1.Error.context_conflict:type_name -> tidemark.v1.ContextConflict
-	20, // 13: tidemark.v1.Error.boundary_unavailable:type_name -> tidemark.v1.BoundaryUnavailable
-	21, // 14: tidemark.v1.Error.leader_hint:type_name -> tidemark.v1.LeaderHint
-	22, // 15: tidemark.v1.Error.limit_exceeded:type_name -> tidemark.v1.LimitExceeded
-	23, // 16: tidemark.v1.Error.not_caught_up:type_name -> tidemark.v1.NotCaughtUp
-	24, // 17: tidemark.v1.Error.outcome_unknown:type_name -> tidemark.v1.OutcomeUnknown
-	26, // 18: tidemark.v1.Error.subject:type_name -> tidemark.v1.Subject
-	27, // 19: tidemark.v1.Error.tracking_not_advanced:type_name -> tidemark.v1.TrackingNotAdvanced
-	29, // 20: tidemark.v1.Error.scan_budget_exceeded:type_name -> tidemark.v1.ScanBudgetExceeded
-	28, // 21: tidemark.v1.Error.subscriber_busy:type_name -> tidemark.v1.SubscriberBusy
-	25, // 22: tidemark.v1.Error.member_outdated:type_name -> tidemark.v1.MemberOutdated
-	18, // 23: tidemark.v1.Error.history_removed:type_name -> tidemark.v1.HistoryRemoved
-	19, // 24: tidemark.v1.Error.history_lost:type_name -> tidemark.v1.HistoryLost
-	4,  // 25: tidemark.v1.ContextConflict.expected:type_name -> tidemark.v1.Position
-	4,  // 26: tidemark.v1.ContextConflict.actual:type_name -> tidemark.v1.Position
-	4,  // 27: tidemark.v1.HistoryRemoved.removed_to:type_name -> tidemark.v1.Position
-	4,  // 28: tidemark.v1.HistoryLost.last_position:type_name -> tidemark.v1.Position
+	17, // 11: tidemark.v1.Error.invalid_argument:type_name -> tidemark.v1.InvalidArgument
+	18, // 12: tidemark.v1.Error.context_conflict:type_name -> tidemark.v1.ContextConflict
+	21, // 13: tidemark.v1.Error.boundary_unavailable:type_name -> tidemark.v1.BoundaryUnavailable
+	22, // 14: tidemark.v1.Error.leader_hint:type_name -> tidemark.v1.LeaderHint
+	23, // 15: tidemark.v1.Error.limit_exceeded:type_name -> tidemark.v1.LimitExceeded
+	24, // 16: tidemark.v1.Error.not_caught_up:type_name -> tidemark.v1.NotCaughtUp
+	25, // 17: tidemark.v1.Error.outcome_unknown:type_name -> tidemark.v1.OutcomeUnknown
+	27, // 18: tidemark.v1.Error.subject:type_name -> tidemark.v1.Subject
+	28, // 19: tidemark.v1.Error.tracking_not_advanced:type_name -> tidemark.v1.TrackingNotAdvanced
+	30, // 20: tidemark.v1.Error.scan_budget_exceeded:type_name -> tidemark.v1.ScanBudgetExceeded
+	29, // 21: tidemark.v1.Error.subscriber_busy:type_name -> tidemark.v1.SubscriberBusy
+	26, // 22: tidemark.v1.Error.member_outdated:type_name -> tidemark.v1.MemberOutdated
+	19, // 23: tidemark.v1.Error.history_removed:type_name -> tidemark.v1.HistoryRemoved
+	20, // 24: tidemark.v1.Error.history_lost:type_name -> tidemark.v1.HistoryLost
+	5,  // 25: tidemark.v1.ContextConflict.expected:type_name -> tidemark.v1.Position
+	5,  // 26: tidemark.v1.ContextConflict.actual:type_name -> tidemark.v1.Position
+	5,  // 27: tidemark.v1.HistoryRemoved.removed_to:type_name -> tidemark.v1.Position
+	5,  // 28: tidemark.v1.HistoryLost.last_position:type_name -> tidemark.v1.Position
 	2,  // 29: tidemark.v1.LimitExceeded.kind:type_name -> tidemark.v1.LimitKind
 	3,  // 30: tidemark.v1.OutcomeUnknown.cause:type_name -> tidemark.v1.UnknownCause
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	4,  // 31: tidemark.v1.Warning.code:type_name -> tidemark.v1.WarningCode
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_tidemark_v1_types_proto_init() }
@@ -2488,8 +2709,8 @@ func file_tidemark_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemark_v1_types_proto_rawDesc), len(file_tidemark_v1_types_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   26,
+			NumEnums:      5,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -347,7 +347,6 @@ export type BoundaryStatistics = Message<"tidemark.v1.BoundaryStatistics"> & {
 
   /**
    * What counts against `Quota.stored_bytes`: the events, and the conditions and tracked sources of their saves.
-   * 0 from a node of an earlier release, where that is `bytes`.
    *
    * @generated from field: uint64 quota_bytes = 7;
    */

@@ -17,7 +17,7 @@ export const file_tidemark_v1_cluster: GenFile = /*@__PURE__*/
  */
 export type ScrubRequest = Message<"tidemark.v1.ScrubRequest"> & {
   /**
-   * Members with RocksDB copy all rows instead of rewriting single files, which also compresses old files. Needs feature level 29.
+   * Members with RocksDB copy all rows instead of rewriting single files, which also compresses old files.
    *
    * @generated from field: bool full = 1;
    */
@@ -567,14 +567,14 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
   stampOffsetMs?: bigint | undefined;
 
   /**
-   * The highest feature level that the member supports. 0: its release does not report one.
+   * The highest feature level that the member supports. 0: it has not answered.
    *
    * @generated from field: uint32 feature_level = 29;
    */
   featureLevel: number;
 
   /**
-   * Free space on the disk of its data directory. Absent if its release or file system does not report it.
+   * Free space on the disk of its data directory. Absent if its file system does not report it.
    *
    * @generated from field: optional uint64 free_bytes = 30;
    */
@@ -699,7 +699,7 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
   snapshotNeedsBytes: bigint;
 
   /**
-   * How long the cluster has been unable to commit, as far as this member knows. Absent if its release does not report it.
+   * How long the cluster has been unable to commit, as far as this member knows.
    *
    * @generated from field: optional uint64 commit_wait_ms = 48;
    */
@@ -713,7 +713,7 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
   abstainedMsAgo?: bigint | undefined;
 
   /**
-   * Its progress, as the leader sees it. Absent if no leader has answered, or its release does not report it.
+   * Its progress, as the leader sees it. Absent if no leader has answered.
    *
    * @generated from field: tidemark.v1.Replication replication = 50;
    */
@@ -727,7 +727,7 @@ export type MemberInfo = Message<"tidemark.v1.MemberInfo"> & {
   forwardingStalledMsAgo?: bigint | undefined;
 
   /**
-   * The last committed entry that it has had for five seconds, or since before its start. 0: none, or its release does not report it.
+   * The last committed entry that it has had for five seconds, or since before its start. 0: none.
    *
    * @generated from field: uint64 old_committed_index = 52;
    */
@@ -1028,7 +1028,7 @@ export type GetActivityResponse = Message<"tidemark.v1.GetActivityResponse"> & {
   minutes: ActivityMinute[];
 
   /**
-   * Members that did not respond, or whose release does not count.
+   * Members that did not respond.
    *
    * @generated from field: repeated uint64 missing_node_ids = 2;
    */
@@ -1042,7 +1042,7 @@ export type GetActivityResponse = Message<"tidemark.v1.GetActivityResponse"> & {
   boundaries: BoundaryActivity[];
 
   /**
-   * Those that responded, unless their release does not report it.
+   * Those that responded.
    *
    * @generated from field: repeated tidemark.v1.MemberUsage members = 4;
    */

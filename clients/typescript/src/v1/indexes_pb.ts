@@ -79,7 +79,7 @@ export type IndexDefinition = Message<"tidemark.v1.IndexDefinition"> & {
 
   /**
    * The index stores a copy of each event, so a context is read with one search. It leaves out an event whose copies
-   * in it would exceed 8 KiB. Needs feature level 32. A node below that level ignores the field, and returns it unset.
+   * in it would exceed 8 KiB.
    *
    * @generated from field: bool holds_events = 6;
    */

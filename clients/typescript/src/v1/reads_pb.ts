@@ -30,7 +30,7 @@ export type GetEventsStreamRequest = Message<"tidemark.v1.GetEventsStreamRequest
   requestId: bigint;
 
   /**
-   * Set one of `read`, `latest` and `write_result`. Older nodes refuse the last two as invalid.
+   * Set one of `read`, `latest` and `write_result`.
    *
    * @generated from field: tidemark.v1.GetEventsRequest read = 2;
    */

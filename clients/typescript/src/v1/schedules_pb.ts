@@ -101,7 +101,7 @@ export type ListScheduledResponse = Message<"tidemark.v1.ListScheduledResponse">
   lastPosition?: Position | undefined;
 
   /**
-   * The request has a query, and the node has applied it. A node of an earlier release ignores queries.
+   * The request has a query, and the node has applied it.
    *
    * @generated from field: bool is_filtered = 6;
    */

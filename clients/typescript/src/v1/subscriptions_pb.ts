@@ -182,7 +182,7 @@ export type EventBatch = Message<"tidemark.v1.EventBatch"> & {
 
   /**
    * Only in a subscription. False: the batch ends with a whole save. True: its last save may go on in the next batch, and
-   * `CaughtUp` follows the last of these batches. Absent: the node runs an earlier release.
+   * `CaughtUp` follows the last of these batches.
    *
    * @generated from field: optional bool has_more = 2;
    */

@@ -27,15 +27,15 @@ from tidemark_client.v1 import event_types_pb2 as tidemark_dot_v1_dot_event__typ
 from tidemark_client.v1 import types_pb2 as tidemark_dot_v1_dot_types__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atidemark/v1/erasures.proto\x12\x0btidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_types.proto\x1a\x17tidemark/v1/types.proto\"\x9d\x02\n\x0c\x45raseRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12!\n\x05query\x18\x02 \x01(\x0b\x32\x12.tidemark.v1.Query\x12\x0e\n\x06\x66ields\x18\x03 \x03(\t\x12\x12\n\nall_except\x18\x04 \x03(\t\x12\x0f\n\x07release\x18\x05 \x03(\t\x12\x11\n\treference\x18\x06 \x01(\t\x12\n\n\x02id\x18\x07 \x01(\t\x12\x0f\n\x07\x63onfirm\x18\x08 \x01(\x08\x12\x13\n\x0brelease_all\x18\t \x01(\x08\x12-\n\x07schemas\x18\n \x03(\x0b\x32\x1c.tidemark.v1.EventTypeSchema\x12\x1a\n\x12only_given_schemas\x18\x0b \x01(\x08\x12\x13\n\x0bskip_copies\x18\x0c \x01(\x08\"b\n\rEraseResponse\x12%\n\x07\x65rasure\x18\x01 \x01(\x0b\x32\x14.tidemark.v1.Erasure\x12*\n\x06report\x18\x02 \x01(\x0b\x32\x1a.tidemark.v1.ErasureReport\"\x8d\x03\n\x07\x45rasure\x12\n\n\x02id\x18\x01 \x01(\t\x12\x10\n\x08\x62oundary\x18\x02 \x01(\t\x12\x11\n\treference\x18\x03 \x01(\t\x12\x0e\n\x06\x66ields\x18\x04 \x03(\t\x12\x12\n\nall_except\x18\x05 \x03(\t\x12\x0f\n\x07release\x18\x06 \x03(\t\x12(\n\x05state\x18\x07 \x01(\x0e\x32\x19.tidemark.v1.ErasureState\x12)\n\x05until\x18\x08 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12/\n\x0b\x66inished_at\x18\t \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0e\n\x06\x65vents\x18\n \x01(\x04\x12\x10\n\x08\x63ontexts\x18\x0b \x01(\x04\x12\x16\n\x0e\x64ropped_events\x18\x0c \x01(\x04\x12\x16\n\x0eparked_reasons\x18\r \x01(\x04\x12\x10\n\x08\x61rchived\x18\x0e \x01(\x08\x12\x32\n\x0e\x61rchived_until\x18\x0f \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"\xf1\x01\n\rErasureReport\x12\x0f\n\x07matches\x18\x01 \x01(\x04\x12*\n\x07removed\x18\x02 \x03(\x0b\x32\x19.tidemark.v1.RemovedField\x12\x0c\n\x04kept\x18\x03 \x03(\t\x12\x0e\n\x06spared\x18\x04 \x01(\x04\x12+\n\x07\x63hanged\x18\x05 \x01(\x0b\x32\x1a.tidemark.v1.ErasureCounts\x12\x13\n\x0bother_names\x18\x06 \x03(\t\x12\x10\n\x08warnings\x18\x07 \x03(\t\x12\x17\n\x0f\x66ollows_renames\x18\x08 \x01(\x08\x12\x18\n\x10unmatched_values\x18\t \x03(\t\"a\n\rErasureCounts\x12\x0e\n\x06\x65vents\x18\x01 \x01(\x04\x12\x10\n\x08\x63ontexts\x18\x02 \x01(\x04\x12\x16\n\x0e\x64ropped_events\x18\x03 \x01(\x04\x12\x16\n\x0eparked_reasons\x18\x04 \x01(\x04\"I\n\x0cRemovedField\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x1b\n\x13\x65vents_with_several\x18\x03 \x01(\x04\"z\n\x13ListErasuresRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0f\n\x07\x66rom_id\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x04 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\"O\n\x14ListErasuresResponse\x12&\n\x08\x65rasures\x18\x01 \x03(\x0b\x32\x14.tidemark.v1.Erasure\x12\x0f\n\x07next_id\x18\x02 \x01(\t*\xd7\x01\n\x0c\x45rasureState\x12\x1d\n\x19\x45RASURE_STATE_UNSPECIFIED\x10\x00\x12\x19\n\x15\x45RASURE_STATE_PLANNED\x10\x01\x12\x19\n\x15\x45RASURE_STATE_RUNNING\x10\x02\x12\x1d\n\x19\x45RASURE_STATE_INTERRUPTED\x10\x03\x12\x1a\n\x16\x45RASURE_STATE_FINISHED\x10\x04\x12\x1b\n\x17\x45RASURE_STATE_SCRUBBING\x10\x05\x12\x1a\n\x16\x45RASURE_STATE_SCRUBBED\x10\x06\x32\x9f\x01\n\x08\x45rasures\x12>\n\x05\x45rase\x12\x19.tidemark.v1.EraseRequest\x1a\x1a.tidemark.v1.EraseResponse\x12S\n\x0cListErasures\x12 .tidemark.v1.ListErasuresRequest\x1a!.tidemark.v1.ListErasuresResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1atidemark/v1/erasures.proto\x12\x0btidemark.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtidemark/v1/event_types.proto\x1a\x17tidemark/v1/types.proto\"\x9d\x02\n\x0c\x45raseRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12!\n\x05query\x18\x02 \x01(\x0b\x32\x12.tidemark.v1.Query\x12\x0e\n\x06\x66ields\x18\x03 \x03(\t\x12\x12\n\nall_except\x18\x04 \x03(\t\x12\x0f\n\x07release\x18\x05 \x03(\t\x12\x11\n\treference\x18\x06 \x01(\t\x12\n\n\x02id\x18\x07 \x01(\t\x12\x0f\n\x07\x63onfirm\x18\x08 \x01(\x08\x12\x13\n\x0brelease_all\x18\t \x01(\x08\x12-\n\x07schemas\x18\n \x03(\x0b\x32\x1c.tidemark.v1.EventTypeSchema\x12\x1a\n\x12only_given_schemas\x18\x0b \x01(\x08\x12\x13\n\x0bskip_copies\x18\x0c \x01(\x08\"b\n\rEraseResponse\x12%\n\x07\x65rasure\x18\x01 \x01(\x0b\x32\x14.tidemark.v1.Erasure\x12*\n\x06report\x18\x02 \x01(\x0b\x32\x1a.tidemark.v1.ErasureReport\"\x8d\x03\n\x07\x45rasure\x12\n\n\x02id\x18\x01 \x01(\t\x12\x10\n\x08\x62oundary\x18\x02 \x01(\t\x12\x11\n\treference\x18\x03 \x01(\t\x12\x0e\n\x06\x66ields\x18\x04 \x03(\t\x12\x12\n\nall_except\x18\x05 \x03(\t\x12\x0f\n\x07release\x18\x06 \x03(\t\x12(\n\x05state\x18\x07 \x01(\x0e\x32\x19.tidemark.v1.ErasureState\x12)\n\x05until\x18\x08 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12/\n\x0b\x66inished_at\x18\t \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0e\n\x06\x65vents\x18\n \x01(\x04\x12\x10\n\x08\x63ontexts\x18\x0b \x01(\x04\x12\x16\n\x0e\x64ropped_events\x18\x0c \x01(\x04\x12\x16\n\x0eparked_reasons\x18\r \x01(\x04\x12\x10\n\x08\x61rchived\x18\x0e \x01(\x08\x12\x32\n\x0e\x61rchived_until\x18\x0f \x01(\x0b\x32\x1a.google.protobuf.Timestamp\"\x9f\x02\n\rErasureReport\x12\x0f\n\x07matches\x18\x01 \x01(\x04\x12*\n\x07removed\x18\x02 \x03(\x0b\x32\x19.tidemark.v1.RemovedField\x12\x0c\n\x04kept\x18\x03 \x03(\t\x12\x0e\n\x06spared\x18\x04 \x01(\x04\x12+\n\x07\x63hanged\x18\x05 \x01(\x0b\x32\x1a.tidemark.v1.ErasureCounts\x12\x13\n\x0bother_names\x18\x06 \x03(\t\x12\x10\n\x08warnings\x18\x07 \x03(\t\x12\x17\n\x0f\x66ollows_renames\x18\x08 \x01(\x08\x12\x18\n\x10unmatched_values\x18\t \x03(\t\x12,\n\x0e\x63oded_warnings\x18\n \x03(\x0b\x32\x14.tidemark.v1.Warning\"a\n\rErasureCounts\x12\x0e\n\x06\x65vents\x18\x01 \x01(\x04\x12\x10\n\x08\x63ontexts\x18\x02 \x01(\x04\x12\x16\n\x0e\x64ropped_events\x18\x03 \x01(\x04\x12\x16\n\x0eparked_reasons\x18\x04 \x01(\x04\"I\n\x0cRemovedField\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0e\n\x06\x65vents\x18\x02 \x01(\x04\x12\x1b\n\x13\x65vents_with_several\x18\x03 \x01(\x04\"z\n\x13ListErasuresRequest\x12\x10\n\x08\x62oundary\x18\x01 \x01(\t\x12\x0f\n\x07\x66rom_id\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12\x31\n\x0b\x63onsistency\x18\x04 \x01(\x0b\x32\x1c.tidemark.v1.ReadConsistency\"O\n\x14ListErasuresResponse\x12&\n\x08\x65rasures\x18\x01 \x03(\x0b\x32\x14.tidemark.v1.Erasure\x12\x0f\n\x07next_id\x18\x02 \x01(\t*\xd7\x01\n\x0c\x45rasureState\x12\x1d\n\x19\x45RASURE_STATE_UNSPECIFIED\x10\x00\x12\x19\n\x15\x45RASURE_STATE_PLANNED\x10\x01\x12\x19\n\x15\x45RASURE_STATE_RUNNING\x10\x02\x12\x1d\n\x19\x45RASURE_STATE_INTERRUPTED\x10\x03\x12\x1a\n\x16\x45RASURE_STATE_FINISHED\x10\x04\x12\x1b\n\x17\x45RASURE_STATE_SCRUBBING\x10\x05\x12\x1a\n\x16\x45RASURE_STATE_SCRUBBED\x10\x06\x32\x9f\x01\n\x08\x45rasures\x12>\n\x05\x45rase\x12\x19.tidemark.v1.EraseRequest\x1a\x1a.tidemark.v1.EraseResponse\x12S\n\x0cListErasures\x12 .tidemark.v1.ListErasuresRequest\x1a!.tidemark.v1.ListErasuresResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'tidemark_client.v1.erasures_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_ERASURESTATE']._serialized_start=1544
-  _globals['_ERASURESTATE']._serialized_end=1759
+  _globals['_ERASURESTATE']._serialized_start=1590
+  _globals['_ERASURESTATE']._serialized_end=1805
   _globals['_ERASEREQUEST']._serialized_start=133
   _globals['_ERASEREQUEST']._serialized_end=418
   _globals['_ERASERESPONSE']._serialized_start=420
@@ -43,15 +43,15 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_ERASURE']._serialized_start=521
   _globals['_ERASURE']._serialized_end=918
   _globals['_ERASUREREPORT']._serialized_start=921
-  _globals['_ERASUREREPORT']._serialized_end=1162
-  _globals['_ERASURECOUNTS']._serialized_start=1164
-  _globals['_ERASURECOUNTS']._serialized_end=1261
-  _globals['_REMOVEDFIELD']._serialized_start=1263
-  _globals['_REMOVEDFIELD']._serialized_end=1336
-  _globals['_LISTERASURESREQUEST']._serialized_start=1338
-  _globals['_LISTERASURESREQUEST']._serialized_end=1460
-  _globals['_LISTERASURESRESPONSE']._serialized_start=1462
-  _globals['_LISTERASURESRESPONSE']._serialized_end=1541
-  _globals['_ERASURES']._serialized_start=1762
-  _globals['_ERASURES']._serialized_end=1921
+  _globals['_ERASUREREPORT']._serialized_end=1208
+  _globals['_ERASURECOUNTS']._serialized_start=1210
+  _globals['_ERASURECOUNTS']._serialized_end=1307
+  _globals['_REMOVEDFIELD']._serialized_start=1309
+  _globals['_REMOVEDFIELD']._serialized_end=1382
+  _globals['_LISTERASURESREQUEST']._serialized_start=1384
+  _globals['_LISTERASURESREQUEST']._serialized_end=1506
+  _globals['_LISTERASURESRESPONSE']._serialized_start=1508
+  _globals['_LISTERASURESRESPONSE']._serialized_end=1587
+  _globals['_ERASURES']._serialized_start=1808
+  _globals['_ERASURES']._serialized_end=1967
 # @@protoc_insertion_point(module_scope)

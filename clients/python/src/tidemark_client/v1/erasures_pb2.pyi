@@ -100,7 +100,7 @@ class Erasure(_message.Message):
     def __init__(self, id: _Optional[str] = ..., boundary: _Optional[str] = ..., reference: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., all_except: _Optional[_Iterable[str]] = ..., release: _Optional[_Iterable[str]] = ..., state: _Optional[_Union[ErasureState, str]] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., finished_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., events: _Optional[int] = ..., contexts: _Optional[int] = ..., dropped_events: _Optional[int] = ..., parked_reasons: _Optional[int] = ..., archived: _Optional[bool] = ..., archived_until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class ErasureReport(_message.Message):
-    __slots__ = ("matches", "removed", "kept", "spared", "changed", "other_names", "warnings", "follows_renames", "unmatched_values")
+    __slots__ = ("matches", "removed", "kept", "spared", "changed", "other_names", "warnings", "follows_renames", "unmatched_values", "coded_warnings")
     MATCHES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
@@ -110,6 +110,7 @@ class ErasureReport(_message.Message):
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     FOLLOWS_RENAMES_FIELD_NUMBER: _ClassVar[int]
     UNMATCHED_VALUES_FIELD_NUMBER: _ClassVar[int]
+    CODED_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     matches: int
     removed: _containers.RepeatedCompositeFieldContainer[RemovedField]
     kept: _containers.RepeatedScalarFieldContainer[str]
@@ -119,7 +120,8 @@ class ErasureReport(_message.Message):
     warnings: _containers.RepeatedScalarFieldContainer[str]
     follows_renames: bool
     unmatched_values: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, matches: _Optional[int] = ..., removed: _Optional[_Iterable[_Union[RemovedField, _Mapping]]] = ..., kept: _Optional[_Iterable[str]] = ..., spared: _Optional[int] = ..., changed: _Optional[_Union[ErasureCounts, _Mapping]] = ..., other_names: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., follows_renames: _Optional[bool] = ..., unmatched_values: _Optional[_Iterable[str]] = ...) -> None: ...
+    coded_warnings: _containers.RepeatedCompositeFieldContainer[_types_pb2.Warning]
+    def __init__(self, matches: _Optional[int] = ..., removed: _Optional[_Iterable[_Union[RemovedField, _Mapping]]] = ..., kept: _Optional[_Iterable[str]] = ..., spared: _Optional[int] = ..., changed: _Optional[_Union[ErasureCounts, _Mapping]] = ..., other_names: _Optional[_Iterable[str]] = ..., warnings: _Optional[_Iterable[str]] = ..., follows_renames: _Optional[bool] = ..., unmatched_values: _Optional[_Iterable[str]] = ..., coded_warnings: _Optional[_Iterable[_Union[_types_pb2.Warning, _Mapping]]] = ...) -> None: ...
 
 class ErasureCounts(_message.Message):
     __slots__ = ("events", "contexts", "dropped_events", "parked_reasons")

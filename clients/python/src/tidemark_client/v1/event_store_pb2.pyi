@@ -393,7 +393,7 @@ class ExplainQueryRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., consistency: _Optional[_Union[_types_pb2.ReadConsistency, _Mapping]] = ..., from_index: _Optional[int] = ..., count: _Optional[int] = ...) -> None: ...
 
 class ExplainQueryResponse(_message.Message):
-    __slots__ = ("plans", "keys_examined", "budget_exceeded", "latest_position", "advised_fields", "read_state", "next_index", "unseen_fields", "nearest_fields", "unseen_types", "nearest_types", "schema_warning", "lookup_advice")
+    __slots__ = ("plans", "keys_examined", "budget_exceeded", "latest_position", "advised_fields", "read_state", "next_index", "unseen_fields", "nearest_fields", "unseen_types", "nearest_types", "schema_warning", "lookup_advice", "coded_warnings")
     PLANS_FIELD_NUMBER: _ClassVar[int]
     KEYS_EXAMINED_FIELD_NUMBER: _ClassVar[int]
     BUDGET_EXCEEDED_FIELD_NUMBER: _ClassVar[int]
@@ -407,6 +407,7 @@ class ExplainQueryResponse(_message.Message):
     NEAREST_TYPES_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_WARNING_FIELD_NUMBER: _ClassVar[int]
     LOOKUP_ADVICE_FIELD_NUMBER: _ClassVar[int]
+    CODED_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     plans: _containers.RepeatedCompositeFieldContainer[CriterionPlan]
     keys_examined: int
     budget_exceeded: bool
@@ -420,7 +421,8 @@ class ExplainQueryResponse(_message.Message):
     nearest_types: _containers.RepeatedScalarFieldContainer[str]
     schema_warning: str
     lookup_advice: str
-    def __init__(self, plans: _Optional[_Iterable[_Union[CriterionPlan, _Mapping]]] = ..., keys_examined: _Optional[int] = ..., budget_exceeded: _Optional[bool] = ..., latest_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., advised_fields: _Optional[_Iterable[str]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., unseen_fields: _Optional[_Iterable[str]] = ..., nearest_fields: _Optional[_Iterable[str]] = ..., unseen_types: _Optional[_Iterable[str]] = ..., nearest_types: _Optional[_Iterable[str]] = ..., schema_warning: _Optional[str] = ..., lookup_advice: _Optional[str] = ...) -> None: ...
+    coded_warnings: _containers.RepeatedCompositeFieldContainer[_types_pb2.Warning]
+    def __init__(self, plans: _Optional[_Iterable[_Union[CriterionPlan, _Mapping]]] = ..., keys_examined: _Optional[int] = ..., budget_exceeded: _Optional[bool] = ..., latest_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., advised_fields: _Optional[_Iterable[str]] = ..., read_state: _Optional[_Union[ReadState, _Mapping]] = ..., next_index: _Optional[int] = ..., unseen_fields: _Optional[_Iterable[str]] = ..., nearest_fields: _Optional[_Iterable[str]] = ..., unseen_types: _Optional[_Iterable[str]] = ..., nearest_types: _Optional[_Iterable[str]] = ..., schema_warning: _Optional[str] = ..., lookup_advice: _Optional[str] = ..., coded_warnings: _Optional[_Iterable[_Union[_types_pb2.Warning, _Mapping]]] = ...) -> None: ...
 
 class CriterionPlan(_message.Message):
     __slots__ = ("criterion", "indexes", "description", "filters", "holds_events")

@@ -110,14 +110,16 @@ class DeclareSchemasRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., schemas: _Optional[_Iterable[_Union[EventTypeSchema, _Mapping]]] = ..., dry_run: _Optional[bool] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class DeclareSchemasResponse(_message.Message):
-    __slots__ = ("schemas", "mode", "warnings")
+    __slots__ = ("schemas", "mode", "warnings", "coded_warnings")
     SCHEMAS_FIELD_NUMBER: _ClassVar[int]
     MODE_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    CODED_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     schemas: _containers.RepeatedCompositeFieldContainer[DeclaredSchema]
     mode: _boundaries_pb2.SchemaMode
     warnings: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, schemas: _Optional[_Iterable[_Union[DeclaredSchema, _Mapping]]] = ..., mode: _Optional[_Union[_boundaries_pb2.SchemaMode, str]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
+    coded_warnings: _containers.RepeatedCompositeFieldContainer[_types_pb2.Warning]
+    def __init__(self, schemas: _Optional[_Iterable[_Union[DeclaredSchema, _Mapping]]] = ..., mode: _Optional[_Union[_boundaries_pb2.SchemaMode, str]] = ..., warnings: _Optional[_Iterable[str]] = ..., coded_warnings: _Optional[_Iterable[_Union[_types_pb2.Warning, _Mapping]]] = ...) -> None: ...
 
 class DeclaredSchema(_message.Message):
     __slots__ = ("event_type", "number", "is_new", "retired")

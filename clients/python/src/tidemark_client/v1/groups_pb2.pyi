@@ -63,14 +63,16 @@ class CreateGroupRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., definition: _Optional[_Union[GroupDefinition, _Mapping]] = ..., after_position: _Optional[_Union[_types_pb2.Position, _Mapping]] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class CreateGroupResponse(_message.Message):
-    __slots__ = ("group", "removes", "warning")
+    __slots__ = ("group", "removes", "warning", "coded_warnings")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     REMOVES_FIELD_NUMBER: _ClassVar[int]
     WARNING_FIELD_NUMBER: _ClassVar[int]
+    CODED_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     group: Group
     removes: _boundaries_pb2.RetentionPreview
     warning: str
-    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ..., warning: _Optional[str] = ...) -> None: ...
+    coded_warnings: _containers.RepeatedCompositeFieldContainer[_types_pb2.Warning]
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., removes: _Optional[_Union[_boundaries_pb2.RetentionPreview, _Mapping]] = ..., warning: _Optional[str] = ..., coded_warnings: _Optional[_Iterable[_Union[_types_pb2.Warning, _Mapping]]] = ...) -> None: ...
 
 class ChangeGroupRequest(_message.Message):
     __slots__ = ("boundary", "name", "ack_timeout_ms", "max_attempts", "shortest_backoff_ms", "longest_backoff_ms", "max_in_flight")
@@ -127,18 +129,20 @@ class ChangeGroupQueryRequest(_message.Message):
     def __init__(self, boundary: _Optional[str] = ..., name: _Optional[str] = ..., query: _Optional[_Union[_types_pb2.Query, _Mapping]] = ..., confirm: _Optional[bool] = ...) -> None: ...
 
 class ChangeGroupQueryResponse(_message.Message):
-    __slots__ = ("group", "dropped", "passed", "is_exact", "warning")
+    __slots__ = ("group", "dropped", "passed", "is_exact", "warning", "coded_warnings")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     DROPPED_FIELD_NUMBER: _ClassVar[int]
     PASSED_FIELD_NUMBER: _ClassVar[int]
     IS_EXACT_FIELD_NUMBER: _ClassVar[int]
     WARNING_FIELD_NUMBER: _ClassVar[int]
+    CODED_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     group: Group
     dropped: int
     passed: int
     is_exact: bool
     warning: str
-    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., dropped: _Optional[int] = ..., passed: _Optional[int] = ..., is_exact: _Optional[bool] = ..., warning: _Optional[str] = ...) -> None: ...
+    coded_warnings: _containers.RepeatedCompositeFieldContainer[_types_pb2.Warning]
+    def __init__(self, group: _Optional[_Union[Group, _Mapping]] = ..., dropped: _Optional[int] = ..., passed: _Optional[int] = ..., is_exact: _Optional[bool] = ..., warning: _Optional[str] = ..., coded_warnings: _Optional[_Iterable[_Union[_types_pb2.Warning, _Mapping]]] = ...) -> None: ...
 
 class SkipBacklogRequest(_message.Message):
     __slots__ = ("boundary", "name", "until_position", "confirm")
@@ -451,14 +455,16 @@ class ConsumeResponse(_message.Message):
     def __init__(self, started: _Optional[_Union[ConsumeStarted, _Mapping]] = ..., deliveries: _Optional[_Union[Deliveries, _Mapping]] = ..., settled: _Optional[_Union[SettleResponse, _Mapping]] = ..., heartbeat: _Optional[_Union[ConsumeHeartbeat, _Mapping]] = ...) -> None: ...
 
 class ConsumeStarted(_message.Message):
-    __slots__ = ("node_id", "group", "difference")
+    __slots__ = ("node_id", "group", "difference", "coded_warnings")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     DIFFERENCE_FIELD_NUMBER: _ClassVar[int]
+    CODED_WARNINGS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     group: Group
     difference: str
-    def __init__(self, node_id: _Optional[int] = ..., group: _Optional[_Union[Group, _Mapping]] = ..., difference: _Optional[str] = ...) -> None: ...
+    coded_warnings: _containers.RepeatedCompositeFieldContainer[_types_pb2.Warning]
+    def __init__(self, node_id: _Optional[int] = ..., group: _Optional[_Union[Group, _Mapping]] = ..., difference: _Optional[str] = ..., coded_warnings: _Optional[_Iterable[_Union[_types_pb2.Warning, _Mapping]]] = ...) -> None: ...
 
 class Deliveries(_message.Message):
     __slots__ = ("deliveries",)

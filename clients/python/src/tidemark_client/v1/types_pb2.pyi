@@ -65,6 +65,29 @@ class UnknownCause(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     UNKNOWN_CAUSE_LEADERSHIP_LOST: _ClassVar[UnknownCause]
     UNKNOWN_CAUSE_DEADLINE: _ClassVar[UnknownCause]
     UNKNOWN_CAUSE_STOPPING: _ClassVar[UnknownCause]
+
+class WarningCode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    WARNING_CODE_UNSPECIFIED: _ClassVar[WarningCode]
+    WARNING_CODE_NO_MATCH: _ClassVar[WarningCode]
+    WARNING_CODE_NOTHING_TO_REMOVE: _ClassVar[WarningCode]
+    WARNING_CODE_FIELD_NOT_FOUND: _ClassVar[WarningCode]
+    WARNING_CODE_AMBIGUOUS_NAME: _ClassVar[WarningCode]
+    WARNING_CODE_REQUIRED_FIELD_REMOVED: _ClassVar[WarningCode]
+    WARNING_CODE_SEARCH_INCOMPLETE: _ClassVar[WarningCode]
+    WARNING_CODE_SCHEMA_NARROWED: _ClassVar[WarningCode]
+    WARNING_CODE_SCHEMAS_DISAGREE: _ClassVar[WarningCode]
+    WARNING_CODE_KEYWORD_IGNORED: _ClassVar[WarningCode]
+    WARNING_CODE_SCHEMA_ACCEPTS_EVERYTHING: _ClassVar[WarningCode]
+    WARNING_CODE_SCHEMA_RETIRED: _ClassVar[WarningCode]
+    WARNING_CODE_SCHEMAS_NOT_DECLARED: _ClassVar[WarningCode]
+    WARNING_CODE_RENAME_MISSED: _ClassVar[WarningCode]
+    WARNING_CODE_RENAME_NOT_INDEXED: _ClassVar[WarningCode]
+    WARNING_CODE_INDEX_ADDED: _ClassVar[WarningCode]
+    WARNING_CODE_QUERY_DIFFERS: _ClassVar[WarningCode]
+    WARNING_CODE_ORDER_DIFFERS: _ClassVar[WarningCode]
+    WARNING_CODE_EVENTS_PASSED: _ClassVar[WarningCode]
+    WARNING_CODE_CONDITION_REFUSED: _ClassVar[WarningCode]
 DIRECTION_UNSPECIFIED: Direction
 DIRECTION_ASCENDING: Direction
 DIRECTION_DESCENDING: Direction
@@ -112,6 +135,26 @@ UNKNOWN_CAUSE_UNSPECIFIED: UnknownCause
 UNKNOWN_CAUSE_LEADERSHIP_LOST: UnknownCause
 UNKNOWN_CAUSE_DEADLINE: UnknownCause
 UNKNOWN_CAUSE_STOPPING: UnknownCause
+WARNING_CODE_UNSPECIFIED: WarningCode
+WARNING_CODE_NO_MATCH: WarningCode
+WARNING_CODE_NOTHING_TO_REMOVE: WarningCode
+WARNING_CODE_FIELD_NOT_FOUND: WarningCode
+WARNING_CODE_AMBIGUOUS_NAME: WarningCode
+WARNING_CODE_REQUIRED_FIELD_REMOVED: WarningCode
+WARNING_CODE_SEARCH_INCOMPLETE: WarningCode
+WARNING_CODE_SCHEMA_NARROWED: WarningCode
+WARNING_CODE_SCHEMAS_DISAGREE: WarningCode
+WARNING_CODE_KEYWORD_IGNORED: WarningCode
+WARNING_CODE_SCHEMA_ACCEPTS_EVERYTHING: WarningCode
+WARNING_CODE_SCHEMA_RETIRED: WarningCode
+WARNING_CODE_SCHEMAS_NOT_DECLARED: WarningCode
+WARNING_CODE_RENAME_MISSED: WarningCode
+WARNING_CODE_RENAME_NOT_INDEXED: WarningCode
+WARNING_CODE_INDEX_ADDED: WarningCode
+WARNING_CODE_QUERY_DIFFERS: WarningCode
+WARNING_CODE_ORDER_DIFFERS: WarningCode
+WARNING_CODE_EVENTS_PASSED: WarningCode
+WARNING_CODE_CONDITION_REFUSED: WarningCode
 
 class Position(_message.Message):
     __slots__ = ("commit_position", "prepare_position")
@@ -364,13 +407,25 @@ class SubscriberBusy(_message.Message):
     def __init__(self, subscriber_name: _Optional[str] = ..., node_id: _Optional[int] = ..., remaining_ms: _Optional[int] = ...) -> None: ...
 
 class ScanBudgetExceeded(_message.Message):
-    __slots__ = ("limit", "maximum", "index", "fields")
+    __slots__ = ("limit", "maximum", "index", "fields", "unfinished_index")
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     MAXIMUM_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
+    UNFINISHED_INDEX_FIELD_NUMBER: _ClassVar[int]
     limit: str
     maximum: int
     index: int
     fields: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, limit: _Optional[str] = ..., maximum: _Optional[int] = ..., index: _Optional[int] = ..., fields: _Optional[_Iterable[str]] = ...) -> None: ...
+    unfinished_index: str
+    def __init__(self, limit: _Optional[str] = ..., maximum: _Optional[int] = ..., index: _Optional[int] = ..., fields: _Optional[_Iterable[str]] = ..., unfinished_index: _Optional[str] = ...) -> None: ...
+
+class Warning(_message.Message):
+    __slots__ = ("code", "message", "subject")
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    code: WarningCode
+    message: str
+    subject: str
+    def __init__(self, code: _Optional[_Union[WarningCode, str]] = ..., message: _Optional[str] = ..., subject: _Optional[str] = ...) -> None: ...
