@@ -142,7 +142,7 @@ def answer(client: Client, do: str, kind: str, boundary: str, **arguments: Any) 
         return read(client, KINDS[kind], boundary, **arguments)
     if do == "check":
         findings = client.check(boundary, select(KINDS[kind].cls))
-        return {"undecodable": sum(finding.events for finding in findings if "cannot be decoded" in finding.message)}
+        return {"undecodable": sum(finding.events for finding in findings if not finding.field)}
     if do == "write":
         write(client, KINDS[kind], boundary, **arguments)
     else:

@@ -135,7 +135,7 @@ async function answer(command: Command): Promise<object> {
   if (command.do === "read") return read(known, command);
   if (command.do === "check") {
     const findings = await client.check(boundary, [events.select()]);
-    const undecodable = findings.filter(({ message }) => message.includes("cannot be decoded"));
+    const undecodable = findings.filter(({ field }) => field === "");
     return { undecodable: undecodable.reduce((sum, finding) => sum + Number(finding.events), 0) };
   }
   if (command.do === "write") {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"os"
 	"reflect"
-	"strings"
 
 	"tidemark"
 )
@@ -52,7 +51,7 @@ func kindOf[E tidemark.DomainEvent, T any](name string, n notation[T]) kind {
 			findings, err := tidemark.Select(event).Latest().Check(ctx, client, c.Boundary)
 			var undecodable uint64
 			for _, finding := range findings {
-				if strings.Contains(finding.Message, "cannot be decoded") {
+				if finding.Field == "" {
 					undecodable += finding.Events
 				}
 			}

@@ -89,7 +89,7 @@ public final class Exchanger {
 
   private <E> long undecodable(Kind<E> kind, String boundary) {
     return client.schemas(boundary).check(kind.types().select(kind.type()).latest()).stream()
-        .filter(finding -> finding.getMessage().contains("cannot be decoded"))
+        .filter(finding -> finding.getField().isEmpty())
         .mapToLong(QueryFinding::getEvents)
         .sum();
   }
