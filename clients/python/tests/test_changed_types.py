@@ -91,7 +91,9 @@ def test_an_erasure_takes_the_names_of_the_code_and_warns_of_others(client, boun
     client.save(boundary, [Registered("p-1", "ann@example.org", [Address("Kiel")]), Invited("p-1", "ann@example.org")])
     person = select(Registered, Invited).where(lambda e: e.patient == "p-1")
     plan = client.erase(boundary, person, fields=["email", "homes.town", "phone"])
-    assert list(plan.report.warnings) == ["no matching event has the field phone"]
+    [warning] = plan.report.coded_warnings
+    assert (warning.code, warning.subject) == (v1.WARNING_CODE_FIELD_NOT_FOUND, "phone")
+    assert list(plan.report.warnings) == [warning.message]
     client.erase(boundary, person, fields=["email", "homes.town", "phone"], confirm=plan.erasure.id)
     assert [person.decode(event) for event in client.read(boundary)] == [
         Registered("p-1", None, [Address()]),

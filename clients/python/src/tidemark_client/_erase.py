@@ -5,7 +5,7 @@ from typing import TypedDict
 
 from tidemark_client import v1
 from tidemark_client._query import QueryLike, query_message
-from tidemark_client._stored_names import erased_names, without_expected_warnings
+from tidemark_client._stored_names import erased_names, unstored_entries
 
 ERASE_TIMEOUT = 3600.0
 
@@ -46,9 +46,14 @@ def erase_message(boundary: str, query: QueryLike, options: EraseOptions) -> v1.
 
 
 def erase_response(response: v1.EraseResponse, query: QueryLike, options: EraseOptions) -> v1.EraseResponse:
+    """Leaves out the node's warnings that no event has a name of the code, which is as expected."""
     fields = options.get("fields", ())
-    warnings = response.report.warnings
-    warnings[:] = without_expected_warnings(query, [fields] if isinstance(fields, str) else fields, warnings)
+    unstored = unstored_entries(query, [fields] if isinstance(fields, str) else fields)
+    report = response.report
+    for warning in list(report.coded_warnings):
+        if warning.code == v1.WARNING_CODE_FIELD_NOT_FOUND and warning.subject in unstored:
+            report.warnings[:] = [message for message in report.warnings if message != warning.message]
+            report.coded_warnings.remove(warning)
     return response
 
 

@@ -81,7 +81,9 @@ async def _earlier_declared(
                 message.CopyFrom(_as_message(name, earlier_form(schema)))
         response = await client.call("EventTypes.DeclareSchemas", request)
         if not any(schema.is_new for schema in response.schemas):
-            response.warnings.append(f"the schemas of {request.boundary} {lack}: declare them once with MANAGE")
+            warning = f"the schemas of {request.boundary} {lack}: declare them once with MANAGE"
+            response.warnings.append(warning)
+            response.coded_warnings.add(code=v1.WARNING_CODE_SCHEMAS_NOT_DECLARED, message=warning)
             return response
     return None
 

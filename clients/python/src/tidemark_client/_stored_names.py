@@ -41,19 +41,23 @@ def erased_names(query: object, given: Iterable[str]) -> list[str]:
     for entry in list(names):
         name, operator, prefix = entry.partition("^=")
         for other in _other_spellings(query, name):
-            quoted = other if _PLAIN.fullmatch(other) else json.dumps(other, ensure_ascii=False)
-            names += {f"{quoted}{operator}{prefix}"} - set(names)
+            names += {f"{_quoted(other)}{operator}{prefix}"} - set(names)
     return names
 
 
-def without_expected_warnings(query: object, fields: Iterable[str], warnings: Iterable[str]) -> list[str]:
-    """Leaves out the node's warnings that no event has a name of the code, which is as expected."""
-    expected: set[str] = set()
+def unstored_entries(query: object, fields: Iterable[str]) -> set[str]:
+    """The entries of `erased_names` that have a name of the code, which events are not expected to have."""
+    entries: set[str] = set()
     for entry in fields:
         name, operator, prefix = entry.partition("^=")
-        in_code = {name, *_other_spellings(query, name)} - set(stored_names(query, name))
-        expected.update(f"no matching event has the field {one}{operator}{prefix}" for one in in_code)
-    return [warning for warning in warnings if warning.removesuffix(" under this name") not in expected]
+        spellings = {name: name} | {other: _quoted(other) for other in _other_spellings(query, name)}
+        stored = stored_names(query, name)
+        entries.update(f"{sent}{operator}{prefix}" for spelling, sent in spellings.items() if spelling not in stored)
+    return entries
+
+
+def _quoted(name: str) -> str:
+    return name if _PLAIN.fullmatch(name) else json.dumps(name, ensure_ascii=False)
 
 
 def _other_spellings(query: object, name: str) -> list[str]:
