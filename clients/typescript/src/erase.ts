@@ -4,7 +4,7 @@ import { call } from "./call.js";
 import type { Cluster } from "./cluster.js";
 import type { CallOptions } from "./options.js";
 import { confirmation, type QueryLike, queryMessage } from "./query.js";
-import { erasedNames, withoutExpectedWarnings } from "./stored-names.js";
+import { erasedNames, unstoredEntries } from "./stored-names.js";
 import * as v1 from "./v1/index.js";
 
 const TIMEOUT_MS = 3_600_000;
@@ -63,6 +63,15 @@ export async function erase(
   };
   await confirmation([query]);
   const erased = (await call(cluster, v1.Erasures.method.erase, request, { ...rest, timeoutMs })) as Erased;
-  erased.report.warnings = withoutExpectedWarnings(query, fields, erased.report.warnings);
+  dropExpectedWarnings(erased.report, unstoredEntries(query, fields));
   return erased;
+}
+
+/** Leaves out the node's warnings that no event has a name of the code, which is as expected. */
+function dropExpectedWarnings(report: v1.ErasureReport, unstored: string[]): void {
+  const expected = report.codedWarnings.filter(
+    ({ code, subject }) => code === v1.WarningCode.FIELD_NOT_FOUND && unstored.includes(subject),
+  );
+  report.codedWarnings = report.codedWarnings.filter((warning) => !expected.includes(warning));
+  report.warnings = report.warnings.filter((text) => !expected.some(({ message }) => message === text));
 }

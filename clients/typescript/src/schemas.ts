@@ -1,6 +1,7 @@
 // Declares event types to a boundary, and compares models with the stored events.
 
 import { isDeepStrictEqual } from "node:util";
+import { create } from "@bufbuild/protobuf";
 import type { Client } from "./client.js";
 import type { Codec } from "./codec.js";
 import { ApiError } from "./errors.js";
@@ -59,9 +60,9 @@ export async function declareEvents<S extends Schemas>(
       if (response.schemas[at]?.isNew) schemas[at] = { ...one, schema: unpinned(JSON.parse(one.schema)) };
     response = await send(true);
     if (hasNew()) throw error;
-    response.warnings.push(
-      `the schemas of ${boundary} do not check the stored form of values yet: declare them once with MANAGE`,
-    );
+    const message = `the schemas of ${boundary} do not check the stored form of values yet: declare them once with MANAGE`;
+    response.warnings.push(message);
+    response.codedWarnings.push(create(v1.WarningSchema, { code: v1.WarningCode.SCHEMAS_NOT_DECLARED, message }));
   }
   for (const warning of response.warnings) console.warn(`tidemark: ${warning}`);
   return response.schemas;

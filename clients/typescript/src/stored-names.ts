@@ -42,11 +42,9 @@ export function erasedNames(query: unknown, given: string | readonly string[]): 
   return [...names, ...new Set(added.filter((entry) => !names.includes(entry)))];
 }
 
-/** Leaves out the node's warnings that no event has a name of the code, which is as expected. */
-export function withoutExpectedWarnings(query: unknown, fields: string | readonly string[], warnings: string[]) {
-  const inCode = [fields].flat().filter((entry) => !storedNames(query, nameIn(entry)).includes(nameIn(entry)));
-  const expected = inCode.map((entry) => `no matching event has the field ${entry}`);
-  return warnings.filter((warning) => !expected.includes(warning.replace(/ under this name$/, "")));
+/** The entries of an erasure's list that have a name of the code, which events are not expected to have. */
+export function unstoredEntries(query: unknown, given: string | readonly string[]): string[] {
+  return [given].flat().filter((entry) => !storedNames(query, nameIn(entry)).includes(nameIn(entry)));
 }
 
 function nameIn(entry: string): string {

@@ -131,14 +131,14 @@ test("an erasure takes the names of the code, and warns of others", async (t) =>
   const person = clinic.select("Registered", "Invited").where({ patient: "p-1" });
   const fields = ["email", "homes.town", "phone"];
   const plan = await client.erase(boundary, person, { fields });
-  assert.deepEqual(plan.report.warnings, ["no matching event has the field phone"]);
+  const isNotFound = ({ code }) => code === tm.v1.WarningCode.FIELD_NOT_FOUND;
+  const [warning, ...others] = plan.report.codedWarnings;
+  assert.deepEqual([isNotFound(warning), warning.subject, others], [true, "phone", []]);
+  assert.deepEqual(plan.report.warnings, [warning.message]);
   await client.erase(boundary, person, { fields, confirm: plan.erasure.id });
   assert.equal(await client.count(boundary, "homes.town exists"), 0);
   const again = await client.erase(boundary, clinic.select("Registered"), { fields: "patient" });
-  assert.deepEqual(
-    again.report.warnings.filter((warning) => warning.startsWith("no matching")),
-    [],
-  );
+  assert.deepEqual(again.report.codedWarnings.filter(isNotFound), []);
   const left = person.fold(Array, (all, { data }) => [...all, data]);
   assert.deepEqual(await client.state(boundary, left), [{ patient: "p-1", homes: [{}] }, { patient: "p-1" }]);
   await assert.rejects(client.erase(boundary, clinic.select(), { fields: "email" }), /email may mean two fields/);
