@@ -60,10 +60,17 @@ final class Failure extends RuntimeException {
   final Outcome outcome;
   final tidemark.v1.Error error;
 
+  private final boolean isOfClassPath;
+
   private Failure(Outcome outcome, tidemark.v1.Error error) {
+    this(outcome, error, false);
+  }
+
+  private Failure(Outcome outcome, tidemark.v1.Error error, boolean isOfClassPath) {
     super(error.getMessage(), null, false, false);
     this.outcome = outcome;
     this.error = error;
+    this.isOfClassPath = isOfClassPath;
   }
 
   static Failure of(tidemark.v1.Error error) {
@@ -131,7 +138,7 @@ final class Failure extends RuntimeException {
     return fault == null
         ? broken(thrown.toString())
         : new Failure(
-            Outcome.LOST, error(Code.FAILED_PRECONDITION, Libraries.describe(fault)).build());
+            Outcome.LOST, error(Code.FAILED_PRECONDITION, Libraries.describe(fault)).build(), true);
   }
 
   Reason reason() {
@@ -151,7 +158,7 @@ final class Failure extends RuntimeException {
   }
 
   boolean isOfClassPath() {
-    return Libraries.isFault(error.getMessage());
+    return isOfClassPath;
   }
 
   boolean mayBeWritten() {
@@ -166,7 +173,7 @@ final class Failure extends RuntimeException {
   }
 
   Failure asLost() {
-    return new Failure(Outcome.LOST, error);
+    return new Failure(Outcome.LOST, error, isOfClassPath);
   }
 
   /**
@@ -178,7 +185,7 @@ final class Failure extends RuntimeException {
       return this;
     }
     // No other node helps against a fault of the class path.
-    return new Failure(isOfClassPath() ? Outcome.REFUSED : Outcome.NOT_SENT, error);
+    return new Failure(isOfClassPath ? Outcome.REFUSED : Outcome.NOT_SENT, error, isOfClassPath);
   }
 
   Rule rule() {

@@ -39,10 +39,6 @@ final class Libraries {
     return cause;
   }
 
-  static boolean isFault(String message) {
-    return message.startsWith(FAULT);
-  }
-
   static String describe(Throwable fault) {
     return FAULT
         + " ("
