@@ -37,8 +37,8 @@ class MockNode(grpc.GenericRpcHandler):
             self.become(identity)
 
     def become(self, identity, members=(), leader=1):
-        """Like a node of an older release, it ignores the identity that a call has."""
-        cluster = {"cluster_id": bytes.fromhex(identity[:32]), "cluster_identity": identity if "-" in identity else ""}
+        """It ignores the identity that a call has, so only the handshake keeps a client away."""
+        cluster = {"cluster_id": bytes.fromhex(identity[:32]), "cluster_identity": identity}
         members = [{"node_id": number, "client_address": node.address} for number, node in enumerate(members, 1)]
         node_id = next((member["node_id"] for member in members if member["client_address"] == self.address), 1)
         self.script["GetServerInfo"][:] = [v1.GetServerInfoResponse(**cluster)]

@@ -57,14 +57,6 @@ def test_a_point_that_retention_has_removed_is_refused(client, boundary, events)
         assert refusal.value.reason == "HISTORY_REMOVED"
 
 
-async def test_a_node_that_ignores_the_position_gives_no_later_state(mock):
-    mock.script["GetLatestByCriteria"].append(v1.GetLatestByCriteriaResponse(context_position={"commit_position": 9}))
-    async with mock.client() as client:
-        with pytest.raises(tm.ApiError, match="upgrade") as refusal:
-            await client.state("b", PAID.latest(), as_of=tm.START)
-    assert refusal.value.reason == "NOT_SUPPORTED"
-
-
 @pytest.mark.parametrize("cached", [None, tm.Cached("seen", 1)])
 def test_a_fold_sees_the_stored_events(client, boundary, events, cached):
     def line(n, stored):

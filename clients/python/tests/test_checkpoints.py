@@ -185,7 +185,7 @@ def said(**item):
     return v1.CatchUpSubscribeToEventsResponse(**item)
 
 
-def batch(*numbers, has_more=None):
+def batch(*numbers, has_more):
     return said(events={"events": map(stored, numbers), "has_more": has_more})
 
 
@@ -193,31 +193,23 @@ def caught_up(n):
     return said(caught_up={"position": stored(n)["position"]})
 
 
-def page(*numbers):
-    return v1.ReadEventsResponse(events=map(stored, numbers))
-
-
 STARTED, FOR_EVER = said(started={"after_position": {}}), 60.0
 BEAT = said(heartbeat={"position": stored(21)["position"]})
-DENIED = v1.Error(reason=v1.PERMISSION_DENIED)
 
 
 @pytest.mark.parametrize(
-    ("streams", "reads"),
+    "streams",
     [
-        ([[batch(10, 20, has_more=True), batch(21, has_more=True), BEAT, batch(22, has_more=False)]], []),
-        ([[batch(10, 20), batch(21), BEAT, batch(22), caught_up(22)]], []),
-        ([[batch(10, 20, has_more=True), v1.Error(reason=v1.STOPPING)], [batch(21, 22, has_more=False)]], []),
-        ([[caught_up(1), batch(10, 20), batch(21, 22)]], [page(20, 21), page(22)]),
-        ([[batch(10), caught_up(10), batch(20)], [batch(20, 21, 22), caught_up(22)]], [DENIED]),
+        [[batch(10, 20, has_more=True), batch(21, has_more=True), BEAT, batch(22, has_more=False)]],
+        [[batch(10, 20, has_more=True), batch(21, 22, has_more=True), caught_up(22)]],
+        [[batch(10, 20, has_more=True), v1.Error(reason=v1.STOPPING)], [batch(21, 22, has_more=False)]],
     ],
-    ids=["a node that tells", "an older node", "a break", "an older node, caught up", "no right to read"],
+    ids=["a last batch", "caught up", "a break"],
 )
-async def test_the_beginning_of_a_save_is_held_back(mock, streams, reads):
+async def test_the_beginning_of_a_save_is_held_back(mock, streams):
     mock.script["GetBoundary"].append(v1.GetBoundaryResponse(boundary={"incarnation": 7}))
     mock.script["CommitPosition"].append(v1.CommitPositionResponse())
     mock.script["CatchUpSubscribeToEvents"] += [[STARTED, *stream, FOR_EVER] for stream in streams]
-    mock.script["ReadEvents"] += reads
     async with mock.client() as client:
         running = asyncio.create_task(
             tm.AsyncProjection(client, "b", "p", select(Paid), store := MemoryStore(), remember).run()

@@ -90,7 +90,8 @@ def test_a_decision_with_a_key_takes_effect_once(client, boundary):
         client.decide(boundary, "sku=a", print, key="")
 
 
-async def test_a_node_that_cannot_look_a_key_up_still_gets_it(mock):
+async def test_each_attempt_is_saved_with_the_key(mock):
+    mock.script["GetWriteResult"] += [v1.GetWriteResultResponse()]
     mock.script["GetLatestByCriteria"] += [latest_answer(1, 1)]
     mock.script["SaveEvents"] += [CONFLICT, v1.WriteResult()]
     async with mock.client() as client:

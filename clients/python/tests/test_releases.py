@@ -37,10 +37,9 @@ def test_a_key_with_another_fingerprint_is_refused(client, boundary, caplog):
             client.decide(boundary, "id=1", print, **options)
 
 
-@pytest.mark.parametrize(("difference", "said"), [("another order", "another order"), (None, "too old")])
-async def test_a_worker_changes_the_query_once_and_warns_once(mock, caplog, difference, said):
+async def test_a_worker_changes_the_query_once_and_warns_once(mock, caplog):
     group = {"definition": {"ack_timeout_ms": 30_000}}
-    started = v1.ConsumeResponse(started={"group": group, "difference": difference})
+    started = v1.ConsumeResponse(started={"group": group, "difference": "another order"})
     mock.script["Consume"] += [[started, v1.Error(reason=v1.STOPPING)], [started, v1.Error(reason=v1.NOT_FOUND)]]
     async with mock.client() as client:
         with pytest.raises(ValueError, match="create="):
@@ -48,8 +47,7 @@ async def test_a_worker_changes_the_query_once_and_warns_once(mock, caplog, diff
         with pytest.raises(tm.ApiError):
             await client.worker("b", "g", create=tm.Group(), change_query=True).run(print)
     assert [request.open.change_query for request in mock.requests["Consume"]] == [True, False]
-    [message] = caplog.messages
-    assert message.startswith("a worker in b") and said in message
+    assert caplog.messages == ["a worker in b: another order"]
 
 
 async def test_a_worker_with_a_new_query_keeps_the_progress_of_its_group(async_client, boundary):

@@ -14,7 +14,7 @@ from waiting import wait_until
 
 import tidemark_client as tm
 from tidemark_client import RequestContext, request_context, v1
-from tidemark_client._save import save_messages
+from tidemark_client._save import save_in_context
 
 
 @dataclass
@@ -40,7 +40,7 @@ def test_events_are_stamped_as_in_all_clients(vectors):
     for case in vectors["stamps"]:
         event = tm.NewEvent("T", {}, attributes=dict(case["event"]["attributes"]), metadata=case["event"]["metadata"])
         with request_context(**case["context"]):
-            [sent] = save_messages("b", event, None, None, None)[0].events
+            [sent] = save_in_context("b", event, None, None, None).events
         attributes = [[one.key, one.text] for one in sent.attributes]
         assert {"attributes": attributes, "metadata": sent.metadata.decode()} == case["stamped"]
 

@@ -353,6 +353,11 @@ def test_the_events_without_a_field_get_an_index(client, boundary, caplog):
     assert client.ensure_indexes(boundary, model) == []
 
 
+def test_a_partial_index_that_the_plan_passes_over_is_created_once(client, boundary):
+    client.create_index(boundary, "preferred", "@type", where="@type=T", holds_events=True)
+    assert [len(client.ensure_indexes(boundary, "@type=T and not a exists")) for _ in range(2)] == [1, 0]
+
+
 @pytest.mark.parametrize("kind", [int, Decimal])
 def test_another_json_type_is_warned_of_once(caplog, kind):
     cls = make_dataclass(f"Typed{kind.__name__}", [("n", kind), ("other", Any, field(default=None))])

@@ -163,19 +163,17 @@ def test_what_is_equal_by_meaning_or_declared_as_not_stored_is_written(class_of,
     new_event(class_of(kind)(value=value))
 
 
-def test_sets_are_sent_sorted_and_a_repeat_in_their_former_order_gets_its_result(client, boundary):
-    def save(key, seats):
+def test_sets_are_sent_sorted(client, boundary):
+    def save(seats):
         free = Observation(event_type("Held") & tag("seat").is_in(seats), NOTHING)
-        event = NewEvent("Held", {"seat": 9}, attributes={"row": seats if key == "sorted" else 1})
-        return client.save(boundary, event, observe=iter([free]), key=key)
+        event = NewEvent("Held", {"seat": 9}, attributes={"row": seats})
+        return client.save(boundary, event, observe=iter([free]), key="k")
 
-    seats = {9, 10, 2}
-    first = save("former", list(seats))
-    assert save("former", seats) == replace(first, already_applied=True)
+    first = save(list("abcde"))
+    assert save(set("bcade")) == replace(first, already_applied=True)
     with pytest.raises(ApiError) as raised:
-        save("former", {9, 10, 3})
+        save(list("bcade"))
     assert raised.value.reason == "IDEMPOTENCY_KEY_REUSED"
-    assert save("sorted", set("bcade")).position == save("sorted", list("abcde")).position
 
 
 def test_an_untyped_event_takes_the_same_values(client, boundary):

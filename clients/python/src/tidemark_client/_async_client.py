@@ -36,7 +36,7 @@ from tidemark_client._position import START, Position, position_message, positio
 from tidemark_client._query import QueryLike, optional_query_message, tag
 from tidemark_client._reader import AsyncReader
 from tidemark_client._request_context import RequestContext, request_context
-from tidemark_client._save import Saver, save_messages
+from tidemark_client._save import Saver, save_in_context
 from tidemark_client._schemas import check, declare
 from tidemark_client._selection import Selection, select
 from tidemark_client._stored_names import stored_name
@@ -113,14 +113,8 @@ class AsyncClient(AsyncCalls):
         Raises `OutcomeUnknownError` if the events may have been written; its `retry()` settles that. After
         `ConflictError`, `ApiError` and `UnavailableError` they were not.
         """
-        save, former = save_messages(boundary, events, observe, tracking, key)
-        deadline = self._cluster.deadline_after(timeout)
-        try:
-            return await self._saver.save(save, deadline)
-        except ApiError as error:
-            if former is None or error.reason != "IDEMPOTENCY_KEY_REUSED":
-                raise
-        return await self._saver.save(former, deadline)
+        save = save_in_context(boundary, events, observe, tracking, key)
+        return await self._saver.save(save, self._cluster.deadline_after(timeout))
 
     def read(
         self,

@@ -9,7 +9,7 @@ import grpc
 from tidemark_client import _fork, v1
 from tidemark_client._credentials import Authorizer, Metadata
 from tidemark_client._failure import Failure, Move, Outcome
-from tidemark_client._identity import SERVER_INFO, Pin, identity_in
+from tidemark_client._identity import SERVER_INFO, Pin
 from tidemark_client._link import HANDSHAKE_TIMEOUT, PING, PING_TIMEOUT, SILENCE_MAX, SUSPICION, was_busy
 from tidemark_client._save import SAVE
 from tidemark_client._tasks import logger
@@ -108,7 +108,7 @@ class BlockingLink:
             answer = self._ask(SERVER_INFO, HANDSHAKE_TIMEOUT)
         except Failure as failure:
             return failure.error.code is grpc.StatusCode.UNIMPLEMENTED
-        return answer is not None and self._pin.matches(identity_in(v1.GetServerInfoResponse.FromString(answer)))
+        return answer is not None and self._pin.matches(v1.GetServerInfoResponse.FromString(answer).cluster_identity)
 
     def _is_still_ready(self) -> bool:
         """After a break gRPC would connect again without a word, perhaps to another cluster."""

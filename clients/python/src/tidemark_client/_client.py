@@ -26,7 +26,7 @@ from tidemark_client._position import Position
 from tidemark_client._query import QueryLike
 from tidemark_client._reader import AsyncReader
 from tidemark_client._request_context import RequestContext, request_context
-from tidemark_client._save import save_messages
+from tidemark_client._save import save_in_context
 from tidemark_client._subscription import AsyncSubscription, CaughtUp
 from tidemark_client._typed import Events
 from tidemark_client._work import CONCURRENCY, GRACE, Group, Summary, Work
@@ -214,13 +214,7 @@ class Client(BlockingCalls):
 
         Raises `OutcomeUnknownError` if the events may have been written; its `retry()` settles that.
         """
-        save, former = save_messages(boundary, events, observe, tracking, key)
-        try:
-            return self._saver.save(save, timeout)
-        except ApiError as error:
-            if former is None or error.reason != "IDEMPOTENCY_KEY_REUSED":
-                raise
-        return self._saver.save(former, timeout)
+        return self._saver.save(save_in_context(boundary, events, observe, tracking, key), timeout)
 
     def read(
         self,

@@ -57,15 +57,10 @@ class Session:
         self._queued.append(_Settlement(tag, verdict, on_result))
         self._has_news.set()
 
-    def release_verdict(self) -> v1.SettleRequest:
-        # A node that names no incarnation does not know `release`.
-        reason = "the worker ended before the event was handled"
-        return RELEASE if self.group.incarnation else v1.SettleRequest(nack=v1.Nack(delay_ms=0, reason=reason))
-
     def leave(self, on_result: Callable[[int], None]) -> None:
         """Any release takes the credit away, and spares the events in transit an attempt. No delivery has this tag."""
         self.is_leaving, self._unsent_credit = True, 0
-        self.settle(v1.DeliveryTag(), self.release_verdict(), on_result)
+        self.settle(v1.DeliveryTag(), RELEASE, on_result)
 
     def is_worn(self) -> bool:
         return self._stream.sent_bytes >= SENT_BYTES_MAX

@@ -89,7 +89,7 @@ class FactReader:
         """Skips the barrier, if the cluster can check the basis of an append (ADR 060)."""
 
     def basis(self) -> v1.Basis | None:
-        """`None` if the latest attempt has read linearizably."""
+        """`None` if the latest attempt has read linearizably, as a node does until it has the cluster's nonce."""
         if not (self.is_optimistic and self.first and self.first.HasField("view_token")):
             return None
         marks = [history.mark for history in self._histories if history.mark.first != NOTHING]
@@ -132,20 +132,17 @@ class FactReader:
         for history in self._histories:
             if not history.mark.origin:
                 history.clear()
-        # An older node cannot read the latest matches as of an earlier position, so those come first.
-        leading = next((index for index, one in enumerate(self._facts) if isinstance(one, Latest)), 0)
-        found, first = await self._read_one(leading)
+        found, first = await self._read_one(0)
         self.first = first
         if len(self._facts) == 1:
             return [found]
-        others = [asyncio.create_task(self._read_one(index)) for index in range(len(self._facts)) if index != leading]
+        others = [asyncio.create_task(self._read_one(index)) for index in range(1, len(self._facts))]
         try:
-            reads = list(await asyncio.gather(*others))
+            reads = [(found, first), *await asyncio.gather(*others)]
         finally:
             for other in others:
                 other.cancel()
-        reads.insert(leading, (found, first))
-        lives = {view.incarnation for _, view in reads if view.HasField("incarnation")}
+        lives = {view.incarnation for _, view in reads}
         if (
             pin is not self._cluster.topology.pin
             or len(lives) > 1
@@ -161,11 +158,6 @@ class FactReader:
         if isinstance(facts, Latest):
             until = min(self._until, _head(self.first) if self.first else _END)
             found, view = await read_latest(self._cluster, self._boundary, facts.query, self._consistency(), until)
-            if found.position > self._until:
-                why = "the node cannot read the latest match as of an earlier position: upgrade it"
-                raise ApiError(
-                    v1.Error(code=grpc.StatusCode.UNIMPLEMENTED.value[0], reason=v1.NOT_SUPPORTED, message=why)
-                )
             for event in sorted(found.events, key=lambda event: event.position):
                 history.add(event)
             return found, view
@@ -246,7 +238,7 @@ def _head(view: v1.ReadState) -> Position:
 
 
 def as_fresh_as(view: v1.ReadState | None) -> v1.ReadConsistency | None:
-    """Linearizable without an earlier view."""
+    """Linearizable without an earlier view, or if its node did not have the cluster's nonce yet."""
     if view is None or not view.HasField("cluster_digest"):
         return None
     earlier = v1.EarlierRead(

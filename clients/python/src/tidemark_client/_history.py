@@ -36,6 +36,7 @@ class Mark:
 
     def continues_in(self, view: v1.ReadState, events: Sequence[Event]) -> bool:
         """Goes on with a read from `next`, unless that shows other matches up to here."""
+        # A node has no digest until it has the cluster's nonce.
         origin = f"{view.cluster_digest}.{view.incarnation}.{view.erased_id}" if view.HasField("cluster_digest") else ""
         if not self.origin:
             self.origin = origin

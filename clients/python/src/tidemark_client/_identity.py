@@ -29,7 +29,7 @@ class Pin:
         """Asks a node who it is, and raises `Failure` if it is of another cluster."""
         while True:
             sent, info = self.identity, await ask()
-            reported = identity_in(info)
+            reported = info.cluster_identity
             if self.matches(reported):
                 if is_configured and len(reported) > len(self.identity):
                     self._set(reported)
@@ -41,10 +41,6 @@ class Pin:
     def _set(self, identity: str) -> None:
         self.identity = identity
         self.metadata: Metadata = ((_KEY, identity),) if identity else ()
-
-
-def identity_in(info: v1.GetServerInfoResponse | v1.GetClusterInfoResponse) -> str:
-    return info.cluster_identity or info.cluster_id.hex()
 
 
 def foreign_identity(error: ApiError) -> str | None:

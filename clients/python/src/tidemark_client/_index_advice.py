@@ -77,7 +77,7 @@ async def create_index(
 
 
 async def _absent(client: AsyncCalls, boundary: str, indexes: list[_Index]) -> list[_Index]:
-    """A plan may pass over a partial index that exists, as those of older nodes do."""
+    """A plan passes over a partial index that exists if another one also has the matching events."""
     if all(index.where is None for index in indexes):
         return indexes
     listed = await client.call("Indexes.ListIndexes", v1.ListIndexesRequest(boundary=boundary))

@@ -9,8 +9,7 @@ from tidemark_client._async_client import AsyncClient
 from tidemark_client._checkpoint import Checkpoint, Log, cluster_in, is_same_cluster, resume
 from tidemark_client._cluster import Attempts
 from tidemark_client._count import count_events
-from tidemark_client._errors import ApiError, ProjectionError, TidemarkError
-from tidemark_client._events import Event
+from tidemark_client._errors import ProjectionError, TidemarkError
 from tidemark_client._position import START, Position, position_message, position_of
 from tidemark_client._query import query_message
 from tidemark_client._selection import Selection
@@ -69,20 +68,6 @@ class ProjectionLog:
     async def latest_match(self) -> Position:
         async with self._client.read(self._boundary, self._events, count=1, descending=True) as reader:
             return max([event.position async for event in reader], default=START)
-
-    async def ends_save(self, last: Event) -> bool | None:
-        """For a node that does not tell. `None` if the client may subscribe, but not read."""
-        at = last.position
-        try:
-            async with self._client.read(
-                self._boundary, self._events, from_position=at, count=2, consistency=at
-            ) as reader:
-                following = [event async for event in reader if event.position > at]
-        except ApiError as error:
-            if error.reason == "PERMISSION_DENIED":
-                return None
-            raise
-        return not following or following[0].write_id != last.write_id
 
     def subscribe(self, after: Position) -> AsyncSubscription:
         subscription = self._client.subscribe(self._boundary, self._events, after=after, name=self._name)

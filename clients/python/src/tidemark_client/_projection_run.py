@@ -22,7 +22,7 @@ from tidemark_client._projection_log import ProjectionLog
 from tidemark_client._selection import Selection
 from tidemark_client._spans import process_span
 from tidemark_client._store import causes
-from tidemark_client._subscription import Arrived, AsyncSubscription
+from tidemark_client._subscription import AsyncSubscription
 from tidemark_client._tasks import logger
 from tidemark_client._whole_saves import WholeSaves
 
@@ -260,13 +260,13 @@ class Runner:
     async def _apply(
         self, subscription: AsyncSubscription, course: _Course, text: str, checkpoint: Checkpoint, log: Log
     ) -> bool:
-        saves, is_live = WholeSaves(), False
+        saves = WholeSaves()
         reported: tuple[Position, bool] | None = None
         report_at = 0.0
         while course.target or not self.is_stopped:
             if not (arrived := await self._ask(subscription._batch(_IDLE))):
                 continue
-            if arrived.incarnation not in ("", log.incarnation) or not is_same_cluster(arrived.cluster, log.cluster):
+            if arrived.incarnation != log.incarnation or not is_same_cluster(arrived.cluster, log.cluster):
                 return False
             if reported is None:
                 # The instance that had the name may have gone on after we have read the checkpoint.
@@ -274,10 +274,7 @@ class Runner:
                     return False
                 await self._take_over(course, checkpoint, log)
                 reported = checkpoint.position, False
-            is_live |= arrived.is_caught_up
-            if (is_whole := await self._is_whole(arrived, saves, is_live)) is None:
-                return False
-            events = saves.take(arrived.events, is_whole)
+            events = saves.take(arrived.events, is_whole=arrived.is_caught_up or not arrived.has_more)
             applied = events[-1].position if events else checkpoint.applied
             position = max(checkpoint.position, applied if saves.held else arrived.position)
             new = replace(checkpoint, position=position, applied=applied, query=self._log.query)
@@ -313,14 +310,6 @@ class Runner:
                 "the projection %s begins without the events of %s up to %s, which retention has removed",
                 *(self._name, self._boundary, log.cut),
             )
-
-    async def _is_whole(self, arrived: Arrived, saves: WholeSaves, is_live: bool) -> bool | None:
-        """Whether no save goes on after what has arrived. `None` if only a new subscription can tell."""
-        if arrived.is_caught_up or not (events := arrived.events or saves.held):
-            return True
-        if arrived.has_more is None and is_live:
-            return await self._ask(self._log.ends_save(events[-1]))
-        return arrived.has_more is False
 
     async def _commit(self, course: _Course, expected: str, new: str, events: list[Event]) -> bool:
         if new == expected:

@@ -1,8 +1,7 @@
 """Builds queries, so that values from outside cannot change their meaning."""
 
-import dataclasses
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
@@ -94,7 +93,7 @@ class _Alternatives:
         return any_of([self, other])
 
     def __invert__(self: Criterion | Query) -> Query:  # type: ignore[misc]
-        return _in_both_orders(_negation, self)
+        return Query(_negation(self))
 
     def __bool__(self) -> NoReturn:
         # `a and b` would silently be `b`, and a condition would guard less than its author meant.
@@ -120,11 +119,9 @@ class Query(_Alternatives):
     """Matches the events that match any of its criteria. `&`, `|` and `~` combine queries and criteria."""
 
     _criteria: tuple[Criterion, ...]
-    # With sets in their own order, as earlier releases sent it. A node knows a repeated save by its bytes.
-    _unsorted: Query | None = dataclasses.field(default=None, compare=False, repr=False, kw_only=True)
 
     def __and__(self, other: Criterion | Query) -> Query:
-        return _in_both_orders(_product, self, other)
+        return Query(_product(self, other))
 
 
 type QueryLike = Query | Criterion | str
@@ -167,13 +164,8 @@ def write_id(of_save: str) -> Criterion:
 def any_of(alternatives: Iterable[Criterion | Query]) -> Query:
     """Whatever one of the alternatives matches. A node refuses a query without any."""
     if isinstance(alternatives, set | frozenset):
-        return _sorted(list(alternatives))
-    return _in_both_orders(_union, *alternatives)
-
-
-def as_sent_before[Q](query: Q) -> Q | Query:
-    """The same object, unless a set was sorted for it."""
-    return query._unsorted if isinstance(query, Query) and query._unsorted is not None else query
+        return _sorted(alternatives)
+    return Query(_union(alternatives))
 
 
 def check_alternatives(count: int) -> None:
@@ -199,20 +191,12 @@ def _criteria(query: Criterion | Query) -> tuple[Criterion, ...]:
     raise TypeError(f'{query!r} is not a query object: write it like tag("seat").eq("4A")')
 
 
-def _in_both_orders(combine: Callable[..., tuple[Criterion, ...]], *parts: Criterion | Query) -> Query:
-    if all(as_sent_before(part) is part for part in parts):
-        return Query(combine(*parts))
-    return Query(combine(*parts), _unsorted=Query(combine(*map(as_sent_before, parts))))
-
-
 def _sorted(alternatives: Iterable[Criterion | Query]) -> Query:
-    """The order of a set differs between processes."""
-    given = any_of(alternatives)
-    criteria = tuple(sorted(given._criteria, key=lambda criterion: criterion._tags))
-    return given if criteria == given._criteria else Query(criteria, _unsorted=as_sent_before(given))
+    """The order of a set differs between processes, and a node knows a repeated save by its bytes."""
+    return Query(tuple(sorted(_union(alternatives), key=lambda criterion: criterion._tags)))
 
 
-def _union(*alternatives: Criterion | Query) -> tuple[Criterion, ...]:
+def _union(alternatives: Iterable[Criterion | Query]) -> tuple[Criterion, ...]:
     return tuple(criterion for alternative in alternatives for criterion in _criteria(alternative))
 
 

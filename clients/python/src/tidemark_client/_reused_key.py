@@ -2,11 +2,9 @@
 
 from collections.abc import Hashable, Iterable
 
-import grpc
-
 from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster
-from tidemark_client._errors import ApiError, TidemarkError
+from tidemark_client._errors import TidemarkError
 from tidemark_client._tasks import logger
 
 _TIMEOUT = 3.0
@@ -20,12 +18,7 @@ async def look_up(
     request = v1.GetWriteResultRequest(
         boundary=boundary, idempotency_key=key, fingerprint=fingerprint, consistency=consistency
     )
-    try:
-        return await Attempts(cluster).unary(path, v1.GetWriteResultResponse, request)
-    except ApiError as error:
-        if error.code is grpc.StatusCode.UNIMPLEMENTED:
-            return v1.GetWriteResultResponse()
-        raise
+    return await Attempts(cluster).unary(path, v1.GetWriteResultResponse, request)
 
 
 async def warn_of_other_condition(

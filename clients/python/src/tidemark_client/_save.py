@@ -18,7 +18,6 @@ from tidemark_client._events import Observation, Tracking, Written, add_event, o
 from tidemark_client._failure import Failure, Outcome
 from tidemark_client._identity import SERVER_INFO, Pin, other_cluster
 from tidemark_client._node import Node
-from tidemark_client._query import as_sent_before
 from tidemark_client._request_context import current, stamp
 from tidemark_client._reused_key import look_up
 from tidemark_client._room import Room
@@ -144,34 +143,20 @@ def save_message(
     return save
 
 
-def save_messages(
+def save_in_context(
     boundary: str,
     events: Events,
     observe: Observation | Iterable[Observation] | None,
     tracking: Tracking | None,
     key: str | None,
-) -> tuple[v1.SaveEventsRequest, v1.SaveEventsRequest | None]:
-    """The save, and the other form in which an earlier release may have sent it with this key, if there is one."""
+) -> v1.SaveEventsRequest:
+    """The save with the current request context, and a fingerprint by which it is recognised within another one."""
+    save = save_message(boundary, events, observe, tracking, key)
     if current.get() is not None:
-        save = save_message(boundary, events, observe, tracking, key)
         content = v1.SaveEventsRequest(events=save.events, consistency=save.consistency, tracking=save.tracking)
         save.fingerprint = _CONTEXT_FINGERPRINT + hashlib.sha256(content.SerializeToString()).hexdigest()
         stamp(save)
-        return save, None
-    if not key:
-        return save_message(boundary, events, observe, tracking, key), None
-    listed = new_events(events)
-    given = [] if observe is None else _observations(observe)
-    save = save_message(boundary, listed, given, tracking, key)
-    conditions = [*given, *(one for event in listed for one in event.fire_if or ())]
-    if all(as_sent_before(one.query) is one.query for one in conditions):
-        return save, None
-
-    def before(observations: Iterable[Observation]) -> list[Observation]:
-        return [replace(one, query=as_sent_before(one.query)) for one in observations]
-
-    former = [replace(event, fire_if=before(event.fire_if or ())) for event in listed]
-    return save, save_message(boundary, former, before(given), tracking, key)
+    return save
 
 
 def _observations(observe: Any) -> list[Observation]:

@@ -39,10 +39,9 @@ class Selection[E](Query):
         if not isinstance(query, Criterion | Query):
             raise TypeError('where needs a comparison of a field with a value, like lambda e: e.course == "c1"')
         marked = self & query
-        unsorted = None if marked._unsorted is None else Query(resolved(marked._unsorted._criteria, class_of, compared))
         found = {name: [watch_of(cls, one.path) for one in compared.values()] for name, cls in class_of.items()}
         watches = _joined(self._watches, found)
-        return Selection(resolved(marked._criteria, class_of, compared), self._codecs, watches, _unsorted=unsorted)
+        return Selection(resolved(marked._criteria, class_of, compared), self._codecs, watches)
 
     def fold[S](self, initial: S, evolve: Callable[[S, E], S], cached: Cached | None = None) -> Model[S]:
         """A model whose state begins as a copy of `initial`, and evolves with each event in the order of the log."""
@@ -96,7 +95,7 @@ class Selection[E](Query):
         if isinstance(other, Selection):
             codecs = _by_name([*self._codecs.values(), *other._codecs.values()])
             watches = _joined(self._watches, other._watches)
-            return Selection(query._criteria, codecs, watches, _unsorted=query._unsorted)
+            return Selection(query._criteria, codecs, watches)
         return query
 
 

@@ -32,7 +32,7 @@ class CaughtUp:
 @dataclass(frozen=True, slots=True)
 class Arrived:
     events: list[Event]
-    has_more: bool | None
+    has_more: bool
     """As in the latest `v1.EventBatch`."""
     is_caught_up: bool
     position: Position
@@ -56,7 +56,7 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
         self._last_event = START
         self._started_in: Pin | None = None
         self._epoch = 0
-        self._has_more: bool | None = None
+        self._has_more = False
         # Ends the subscription if the boundary is deleted and created again during a break.
         self._incarnation: Metadata = ()
 
@@ -159,7 +159,7 @@ class AsyncSubscription(Feed[v1.CatchUpSubscribeToEventsResponse, Event | Caught
                 if self._position is None and message.started.HasField("after_position"):
                     self._position = self._last_event = position_of(message.started.after_position)
             case "events":
-                self._has_more = message.events.has_more if message.events.HasField("has_more") else None
+                self._has_more = message.events.has_more
                 self._arrived.extend([event_of(event) for event in message.events.events])
                 if message.events.events:
                     self._last_event = self._arrived[-1].position

@@ -15,7 +15,7 @@ from tidemark_client import v1
 from tidemark_client._channel import Connector
 from tidemark_client._errors import ApiError, TidemarkError, local_error
 from tidemark_client._failure import Failure, Move, Outcome
-from tidemark_client._identity import Pin, foreign_identity, identity_in, other_cluster
+from tidemark_client._identity import Pin, foreign_identity, other_cluster
 from tidemark_client._node import Node
 from tidemark_client._tasks import Tasks, logger
 
@@ -169,7 +169,7 @@ class Topology:
         node = self.preferred
         info = await _ask(node)
         # Only a configured address can complete the pin.
-        if isinstance(info, Failure) or node.pin is not self.pin or len(identity_in(info)) > len(self.pin.identity):
+        if isinstance(info, Failure) or node.pin is not self.pin or len(info.cluster_identity) > len(self.pin.identity):
             return False
         return info.leader_id == info.node_id and self._adopt({node: info})
 

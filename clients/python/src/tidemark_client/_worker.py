@@ -89,10 +89,6 @@ class AsyncWorker:
 
     def _on_start(self, started: v1.ConsumeStarted) -> None:
         difference = started.difference
-        if self._opening.change_query and not started.HasField("difference"):
-            difference = (
-                f"the node is too old to change the query of {self._opening.group}: upgrade it, and start again"
-            )
         # Otherwise the workers of two releases would undo each other's change whenever they reconnect.
         self._opening.change_query = False
         if difference and difference not in self._differences:

@@ -11,7 +11,7 @@ from typing import Literal
 
 from tidemark_client import v1
 from tidemark_client._cluster import Attempts, Cluster, has_worked
-from tidemark_client._consume import ACK, AGAIN, EXTEND, Session, verdict_of
+from tidemark_client._consume import ACK, AGAIN, EXTEND, RELEASE, Session, verdict_of
 from tidemark_client._errors import ClosedError, UnavailableError
 from tidemark_client._events import event_of
 from tidemark_client._failure import Failure, Outcome
@@ -263,7 +263,7 @@ class Run:
                     self._settle(delivery, "time", EXTEND)
 
     def _give_back(self, delivery: _Delivery) -> None:
-        self._settle(delivery, "giving back", delivery.session.release_verdict())
+        self._settle(delivery, "giving back", RELEASE)
 
     def _settle(self, delivery: _Delivery, about: _About, verdict: v1.SettleRequest) -> None:
         self._settling += 1
