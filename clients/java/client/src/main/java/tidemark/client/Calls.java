@@ -58,7 +58,7 @@ record Calls(Cluster cluster, long timeoutMs) {
         if (ApiException.isAboutCaller(e.reason())) {
           throw e;
         }
-        // An older node or a proxy may refuse only the stream.
+        // A proxy may refuse only the stream.
         return GetEventsStreamResponse.getDefaultInstance();
       }
     };

@@ -19,18 +19,12 @@ public final class Criteria extends Query {
     super(messageOf(alternatives));
   }
 
-  private Criteria(List<Criterion> alternatives, List<Criterion> former) {
-    super(messageOf(alternatives), messageOf(former));
-  }
-
   static Criteria union(List<Criteria> parts, boolean isUnordered) {
     Stream<Criteria> ordered =
         isUnordered
             ? parts.stream().sorted(Comparator.comparing(Criteria::toString))
             : parts.stream();
-    return new Criteria(
-        ordered.flatMap(part -> part.alternatives().stream()).toList(),
-        parts.stream().flatMap(part -> part.formerAlternatives().stream()).toList());
+    return new Criteria(ordered.flatMap(part -> part.alternatives().stream()).toList());
   }
 
   static Criteria of(Tag tag) {
@@ -48,9 +42,7 @@ public final class Criteria extends Query {
 
   /** Joins each alternative with criteria of its own. */
   Criteria andEach(Function<Criterion, Criteria> other) {
-    return new Criteria(
-        product(alternatives(), left -> other.apply(left).alternatives()),
-        product(formerAlternatives(), left -> other.apply(left).formerAlternatives()));
+    return new Criteria(product(alternatives(), left -> other.apply(left).alternatives()));
   }
 
   /** Whatever these criteria or the other ones match. */
@@ -63,15 +55,11 @@ public final class Criteria extends Query {
   }
 
   Criteria negated() {
-    return new Criteria(negationOf(alternatives()), negationOf(formerAlternatives()));
+    return new Criteria(negationOf(alternatives()));
   }
 
   static String operatorOf(Tag tag) {
     return tag.getOperator().isEmpty() ? "eq" : tag.getOperator();
-  }
-
-  private List<Criterion> formerAlternatives() {
-    return former.getCriteriaList();
   }
 
   private static tidemark.v1.Query messageOf(List<Criterion> alternatives) {

@@ -120,7 +120,7 @@ public final class EventTypes<E> {
    */
   public NewEvent encode(E event) {
     String type = storedTypes(event.getClass()).get(0);
-    NewEvent encoded = NewEvent.json(type, json.write(type, event));
+    NewEvent encoded = NewEvent.of(type, json.write(type, event));
     Upcast upcast = upcasts.get(event.getClass());
     return upcast == null
         ? encoded

@@ -93,6 +93,7 @@ class FactHistory {
    * the repeated match from {@code read}.
    */
   final boolean continuesIn(ReadState view, Iterator<Event> read) {
+    // A node has no digest until it has the cluster's nonce.
     String ofView =
         view.hasClusterDigest()
             ? view.getClusterDigest() + "." + view.getIncarnation() + "." + view.getErasedId()

@@ -68,7 +68,7 @@ final class FactReader {
     }
   }
 
-  /** Linearizable if {@code view} is null. */
+  /** Linearizable if {@code view} is null, or if its node did not have the cluster's nonce yet. */
   static ReadConsistency asFreshAs(ReadState view) {
     var consistency =
         ReadConsistency.newBuilder().setLinearizable(Linearizable.getDefaultInstance());
@@ -105,7 +105,10 @@ final class FactReader {
     return found.get();
   }
 
-  /** Gives nothing if the latest attempt has read linearizably. */
+  /**
+   * Gives nothing if the latest attempt has read linearizably, as a node does until it has the
+   * cluster's nonce.
+   */
   Optional<Basis> basis() {
     if (!isOptimistic || !first.hasViewToken()) {
       return Optional.empty();
@@ -129,12 +132,7 @@ final class FactReader {
   private Optional<List<Found>> readOneState() {
     first = null;
     histories.stream().filter(history -> history.origin.isEmpty()).forEach(FactHistory::clear);
-    // An older node cannot read the latest matches as of a position, and the first read needs none.
-    FactHistory leading =
-        histories.stream()
-            .filter(history -> history.facts instanceof Latest)
-            .findFirst()
-            .orElse(histories.getFirst());
+    FactHistory leading = histories.getFirst();
     Read ofLeading = begin(leading).get();
     first = ofLeading.view;
     List<Supplier<Read>> begun =
@@ -150,11 +148,7 @@ final class FactReader {
 
   /** A read lacks what had expired or was removed by then, perhaps a part of the same save. */
   private boolean fits(Read read) {
-    boolean isOtherLife =
-        read.view.hasIncarnation()
-            && first.hasIncarnation()
-            && read.view.getIncarnation() != first.getIncarnation();
-    return !isOtherLife
+    return read.view.getIncarnation() == first.getIncarnation()
         && FactHistory.isWithin(read.found.position(), first)
         && histories.stream().noneMatch(history -> history.hasLostEvents(read.view));
   }
@@ -228,14 +222,6 @@ final class FactReader {
                   .addAllResults(page.getResultsList())
                   .build()
               : ask.apply(0, 0);
-    }
-    if (isTooLate(Position.of(all.getContextPosition()))) {
-      String message =
-          "the node is too old to read the latest event as of a position: upgrade the cluster";
-      throw new ApiException(
-          Failure.error(Status.Code.UNIMPLEMENTED, message)
-              .setReason(Reason.NOT_SUPPORTED)
-              .build());
     }
     List<Optional<Event>> byCriterion =
         all.getResultsList().stream()

@@ -34,7 +34,7 @@ record History(
             .getBoundary();
     return new History(
         boundary,
-        found.getIncarnation() == 0 ? "" : Long.toUnsignedString(found.getIncarnation()),
+        Long.toUnsignedString(found.getIncarnation()),
         bond.identity(),
         Position.of(found.getRemovedTo()),
         () ->

@@ -4,10 +4,8 @@ import static java.util.concurrent.CompletableFuture.failedFuture;
 import static tidemark.client.Futures.guarded;
 import static tidemark.client.Log.LOG;
 
-import com.google.protobuf.ByteString;
 import io.grpc.Status;
 import java.lang.System.Logger.Level;
-import java.util.HexFormat;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.function.Supplier;
@@ -34,11 +32,6 @@ final class Identity {
   Identity(String given) {
     isStrict = !given.isEmpty();
     pin = new Pin(given);
-  }
-
-  /** An older node has only the id. */
-  static String reported(String identity, ByteString clusterId) {
-    return identity.isEmpty() ? HexFormat.of().formatHex(clusterId.toByteArray()) : identity;
   }
 
   static Failure otherCluster(String beginning, String found, String wanted) {

@@ -48,7 +48,7 @@ public final class Indexes {
             .forEach(index -> missing.put(index.definition().getName(), index.definition()));
       }
     }
-    // A node may have no use for a partial index that exists.
+    // A plan passes over a partial index that exists if another one also has the matching events.
     if (missing.values().stream().anyMatch(IndexDefinition::hasWhere)) {
       list().stream()
           .filter(index -> index.getState() == IndexState.INDEX_STATE_READY)

@@ -7,17 +7,6 @@ import java.util.List;
 final class Json {
   private static final boolean HAS_JACKSON = hasJackson();
 
-  /**
-   * JSON that is the same in every process.
-   *
-   * @param former with unordered containers as they iterate, which earlier releases have sent
-   */
-  record Text(ByteString bytes, ByteString former) {
-    static Text of(ByteString bytes) {
-      return new Text(bytes, bytes);
-    }
-  }
-
   private Json() {}
 
   /** The name of a constant, after the form in which Jackson stores it if that is another. */
@@ -25,7 +14,8 @@ final class Json {
     return HAS_JACKSON ? Jackson.formsOf(constant) : List.of(constant.name());
   }
 
-  static Text write(Object value) {
+  /** Writes JSON that is the same in every process. */
+  static ByteString write(Object value) {
     require();
     return Jackson.writeUntyped(value);
   }

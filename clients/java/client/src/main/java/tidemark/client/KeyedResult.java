@@ -2,7 +2,6 @@ package tidemark.client;
 
 import static tidemark.client.Log.LOG;
 
-import io.grpc.Status;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Map;
@@ -36,24 +35,15 @@ record KeyedResult(
             .setIdempotencyKey(key)
             .setFingerprint(fingerprint)
             .setConsistency(consistency);
-    GetWriteResultResponse result;
-    try {
-      var small =
-          calls
-              .onStream(GetEventsStreamRequest.newBuilder().setWriteResult(request).build(), bond)
-              .get();
-      result =
-          small.hasWriteResult()
-              ? small.getWriteResult()
-              : calls.unary(
-                  EventStoreGrpc.getGetWriteResultMethod(), request.build(), bond, Map.of());
-    } catch (ApiException e) {
-      // An older node. The key of the save still lets the decision take effect only once.
-      if (e.code() == Status.Code.UNIMPLEMENTED) {
-        return Optional.empty();
-      }
-      throw e;
-    }
+    var small =
+        calls
+            .onStream(GetEventsStreamRequest.newBuilder().setWriteResult(request).build(), bond)
+            .get();
+    GetWriteResultResponse result =
+        small.hasWriteResult()
+            ? small.getWriteResult()
+            : calls.unary(
+                EventStoreGrpc.getGetWriteResultMethod(), request.build(), bond, Map.of());
     if (!result.hasWritten()) {
       return Optional.empty();
     }

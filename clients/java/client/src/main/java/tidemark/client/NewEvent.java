@@ -15,16 +15,12 @@ import tidemark.v1.EventToSave;
 public final class NewEvent {
   private final EventToSave message;
 
-  /** See {@link Json.Text#former}. It is the same object unless it differs. */
-  final EventToSave former;
-
   /** Gets the event as readers will, and throws if it must not be saved. It may be null. */
   private final Consumer<Event> check;
 
-  private NewEvent(EventToSave message, EventToSave former, Consumer<Event> check) {
+  private NewEvent(EventToSave message, Consumer<Event> check) {
     this.check = check;
     this.message = message;
-    this.former = message.equals(former) ? message : former;
   }
 
   /**
@@ -32,10 +28,11 @@ public final class NewEvent {
    * writes any other value. Sets and maps without a defined order are written sorted.
    */
   public static NewEvent json(String type, Object data) {
-    Json.Text text = jsonOf(data);
-    EventToSave.Builder event = EventToSave.newBuilder().setEventType(type);
-    return new NewEvent(
-        event.setData(text.bytes()).build(), event.setData(text.former()).build(), null);
+    return of(type, jsonOf(data));
+  }
+
+  static NewEvent of(String type, ByteString data) {
+    return new NewEvent(EventToSave.newBuilder().setEventType(type).setData(data).build(), null);
   }
 
   /** An event whose data is not JSON. Queries find it by its type and attributes only. */
@@ -50,11 +47,7 @@ public final class NewEvent {
 
   /** With a JSON object that queries do not search, given as for {@link #json}. */
   public NewEvent withMetadata(Object metadata) {
-    Json.Text text = jsonOf(metadata);
-    return new NewEvent(
-        message.toBuilder().setMetadata(text.bytes()).build(),
-        former.toBuilder().setMetadata(text.former()).build(),
-        check);
+    return with(event -> event.setMetadata(jsonOf(metadata)));
   }
 
   /** With a further value to find the event by. A key may have several. */
@@ -84,10 +77,7 @@ public final class NewEvent {
 
   /** A scheduled event happens only if this fact, and those given before, hold when it is due. */
   public NewEvent withFireIf(Observation fact) {
-    return new NewEvent(
-        message.toBuilder().addFireIf(fact.message).build(),
-        former.toBuilder().addFireIf(fact.former).build(),
-        check);
+    return with(event -> event.addFireIf(fact.message));
   }
 
   /** The event as it is sent. */
@@ -112,13 +102,12 @@ public final class NewEvent {
   }
 
   private NewEvent with(UnaryOperator<EventToSave.Builder> change) {
-    return new NewEvent(
-        change.apply(message.toBuilder()).build(), change.apply(former.toBuilder()).build(), check);
+    return new NewEvent(change.apply(message.toBuilder()).build(), check);
   }
 
   /** The check waits for the save, because only then the metadata and the attributes are known. */
   NewEvent checkedBy(Consumer<Event> check) {
-    return new NewEvent(message, former, check);
+    return new NewEvent(message, check);
   }
 
   /** Passes the event to its check as a reader would get it: appended now, and after all others. */
@@ -142,13 +131,11 @@ public final class NewEvent {
                 .build()));
   }
 
-  private static Json.Text jsonOf(Object value) {
-    if (value instanceof String text) {
-      return Json.Text.of(ByteString.copyFromUtf8(text));
-    }
-    if (value instanceof byte[] bytes) {
-      return Json.Text.of(ByteString.copyFrom(bytes));
-    }
-    return value instanceof Json.Text written ? written : Json.write(requireNonNull(value));
+  private static ByteString jsonOf(Object value) {
+    return switch (value) {
+      case String text -> ByteString.copyFromUtf8(text);
+      case byte[] bytes -> ByteString.copyFrom(bytes);
+      default -> Json.write(value);
+    };
   }
 }

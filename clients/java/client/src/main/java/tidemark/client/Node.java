@@ -137,15 +137,11 @@ final class Node {
                 ClusterGrpc.getGetClusterInfoMethod(),
                 GetClusterInfoRequest.getDefaultInstance(),
                 Attempt.until(deadline)),
-        Node::identityIn);
+        GetClusterInfoResponse::getClusterIdentity);
   }
 
   static int sizeOf(Object request) {
     return request instanceof MessageLite message ? message.getSerializedSize() : 0;
-  }
-
-  static String identityIn(GetClusterInfoResponse info) {
-    return Identity.reported(info.getClusterIdentity(), info.getClusterId());
   }
 
   /** Takes note of what the failure says about the caller, or about the node's cluster. */

@@ -4,15 +4,8 @@ package tidemark.client;
 public final class Observation {
   final tidemark.v1.Observation message;
 
-  /** See {@link Query#former}. */
-  final tidemark.v1.Observation former;
-
   private Observation(Query query, tidemark.v1.Observation.Builder message) {
     this.message = message.setQuery(query.toMessage()).build();
-    former =
-        query.former.equals(query.toMessage())
-            ? this.message
-            : message.setQuery(query.former).build();
   }
 
   /** The latest match must be at this position. */

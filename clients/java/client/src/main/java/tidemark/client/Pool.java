@@ -171,8 +171,7 @@ final class Pool implements Link.Inquiry {
   }
 
   /**
-   * Older nodes ignore the identity in the headers, so the client compares it itself before it
-   * sends anything.
+   * Pins the cluster, or finds that the node belongs to another one, before anything else is sent.
    */
   private Handshake shakeHands(Link link, String authorization) {
     var handshake = new Handshake(authorization, new CompletableFuture<>());
@@ -186,7 +185,7 @@ final class Pool implements Link.Inquiry {
                     GetServerInfoRequest.getDefaultInstance(),
                     connector.headers(authorization),
                     now() + HANDSHAKE_TIMEOUT_MS),
-            info -> Identity.reported(info.getClusterIdentity(), info.getClusterId()));
+            GetServerInfoResponse::getClusterIdentity);
     onDone(
         verified,
         (info, thrown) -> {

@@ -5,7 +5,6 @@ import static tidemark.client.Log.LOG;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.function.Consumer;
 import tidemark.v1.Reason;
 
 /** One call of {@link Projection#run} or {@link Projection#catchUp}, on the caller's thread. */
@@ -22,11 +21,6 @@ final class ProjectionRun<E, T> {
 
   /** A node has refused this checkpoint, although it was verified. */
   private record Lost(Position position, String origin, ApiException refusal) {}
-
-  /** The caller may subscribe, but not read. */
-  private static final class ProbeDenied extends RuntimeException {
-    private static final long serialVersionUID = 1;
-  }
 
   final Database.Patience patience;
 
@@ -107,15 +101,13 @@ final class ProjectionRun<E, T> {
     } catch (ApiException | UnavailableException e) {
       outlast(e);
       return false;
-    } catch (ProbeDenied e) {
-      return false;
     } finally {
       feed.shutDown();
     }
   }
 
   private boolean applyAll(SubscriptionFeed feed, History history, Position target) {
-    var saves = new WholeSaves(this::endsItsSave);
+    var saves = new WholeSaves();
     var whole = new ArrayList<Event>();
     int messages = 0;
     boolean isActive = false;
@@ -231,20 +223,6 @@ final class ProjectionRun<E, T> {
       lost = new Lost(checkpoint.position(), checkpoint.origin(), refusal);
     } else {
       throw failure;
-    }
-  }
-
-  private boolean endsItsSave(Event last) {
-    Consumer<ReadOptions> next =
-        read ->
-            read.from(last.position()).count(2).consistency(Consistency.atLeast(last.position()));
-    try {
-      return projection.client.read(projection.boundary, projection.events, next).toList().stream()
-          .noneMatch(event ->
-              event.position().isAfter(last.position()) && WholeSaves.isOneSave(event, last));
-    } catch (ApiException e) {
-      // A new subscription shows the end of the save when it catches up.
-      throw e.reason() == Reason.PERMISSION_DENIED ? new ProbeDenied() : e;
     }
   }
 

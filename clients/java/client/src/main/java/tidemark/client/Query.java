@@ -13,16 +13,8 @@ import java.util.stream.Collectors;
 public sealed class Query implements Facts permits Criteria, Selection {
   private final tidemark.v1.Query message;
 
-  /** With unordered values as they iterate, which earlier releases have sent; often the same. */
-  final tidemark.v1.Query former;
-
   Query(tidemark.v1.Query message) {
-    this(message, message);
-  }
-
-  Query(tidemark.v1.Query message, tidemark.v1.Query former) {
     this.message = message;
-    this.former = former;
   }
 
   /**

@@ -3,7 +3,6 @@ package tidemark.client;
 import static java.util.concurrent.CompletableFuture.failedFuture;
 import static tidemark.client.Futures.onDone;
 
-import io.grpc.Status;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -12,19 +11,14 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.function.BiFunction;
-import java.util.function.Function;
 import tidemark.v1.EventStoreGrpc;
 import tidemark.v1.GetWriteResultRequest;
 import tidemark.v1.Reason;
 import tidemark.v1.SaveEventsRequest;
 import tidemark.v1.WriteResult;
 
-/**
- * One save, with one idempotency key for all its attempts and retries.
- *
- * @param former what an earlier release may have sent with the same key, if that differs; or null
- */
-record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
+/** One save, with one idempotency key for all its attempts and retries. */
+record Save(SaveEventsRequest request, Bond bond) {
   /** Begins the fingerprint by which a save is recognised within another request context. */
   private static final String CONTEXT_FINGERPRINT = "context:";
 
@@ -33,13 +27,9 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
     events.forEach(NewEvent::check);
     events.forEach(event -> builder.addEvents(event.toMessage()));
     if (builder.getIdempotencyKey().isEmpty()) {
-      return new Save(builder.setIdempotencyKey(newKey()).build(), null, bond);
+      builder.setIdempotencyKey(newKey());
     }
-    SaveEventsRequest request = builder.build();
-    builder.clearEvents().clearConsistency().addAllConsistency(options.formerFacts);
-    events.forEach(event -> builder.addEvents(event.former));
-    SaveEventsRequest former = builder.build();
-    return new Save(request, former.equals(request) ? null : former, bond);
+    return new Save(builder.build(), bond);
   }
 
   /** Comes before {@link #stamped}, so that the fingerprint does not depend on the context. */
@@ -47,17 +37,16 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
     String fingerprint =
         CONTEXT_FINGERPRINT
             + Sha256.hex(request.toBuilder().clearIdempotencyKey().build().toByteArray());
-    return new Save(request.toBuilder().setFingerprint(fingerprint).build(), former, bond);
+    return new Save(request.toBuilder().setFingerprint(fingerprint).build(), bond);
   }
 
-  /** The former request stays as it is, because those releases had no contexts. */
   Save stamped(RequestContext context) {
     if (context.equals(RequestContext.EMPTY)) {
       return this;
     }
     SaveEventsRequest.Builder stamped = request.toBuilder();
     Stamps.add(context, stamped);
-    return new Save(stamped.build(), former, bond);
+    return new Save(stamped.build(), bond);
   }
 
   /** A UUID of version 7 (RFC 9562): nodes find the keys of one time faster than others. */
@@ -150,18 +139,13 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
   private CompletableFuture<WriteResult> sendTo(
       Node node, SaveEventsRequest traced, Attempt attempt) {
     CompletableFuture<WriteResult> sent = node.save(traced, attempt);
-    if (request.getFingerprint().startsWith(CONTEXT_FINGERPRINT)) {
-      sent = ifKeyReused(sent, refusal -> firstResult(node, attempt, refusal));
+    if (!request.getFingerprint().startsWith(CONTEXT_FINGERPRINT)) {
+      return sent;
     }
-    return former == null ? sent : ifKeyReused(sent, refusal -> node.save(former, attempt));
-  }
-
-  private static CompletableFuture<WriteResult> ifKeyReused(
-      CompletableFuture<WriteResult> sent, Function<Failure, CompletableFuture<WriteResult>> next) {
     return sent.exceptionallyCompose(thrown ->
         Futures.unwrap(thrown) instanceof Failure failure
                 && failure.reason() == Reason.IDEMPOTENCY_KEY_REUSED
-            ? next.apply(failure)
+            ? firstResult(node, attempt, failure)
             : failedFuture(thrown));
   }
 
@@ -175,12 +159,6 @@ record Save(SaveEventsRequest request, SaveEventsRequest former, Bond bond) {
             .setIdempotencyKey(request.getIdempotencyKey())
             .setFingerprint(request.getFingerprint());
     return node.unary(EventStoreGrpc.getGetWriteResultMethod(), lookup.build(), attempt)
-        .exceptionallyCompose(thrown -> {
-          boolean isOlderNode =
-              Futures.unwrap(thrown) instanceof Failure failure
-                  && failure.code() == Status.Code.UNIMPLEMENTED;
-          return failedFuture(isOlderNode ? refusal : thrown);
-        })
         .thenApply(first -> {
           if (!first.getFingerprintMatches()) {
             throw refusal;

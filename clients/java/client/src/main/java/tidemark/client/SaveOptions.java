@@ -1,20 +1,16 @@
 package tidemark.client;
 
-import java.util.ArrayList;
-import java.util.List;
 import tidemark.v1.SaveEventsRequest;
 
 /** The conditions and the key of one save. */
 public final class SaveOptions {
   final SaveEventsRequest.Builder request = SaveEventsRequest.newBuilder();
-  final List<tidemark.v1.Observation> formerFacts = new ArrayList<>();
 
   SaveOptions() {}
 
   /** Adds a fact that must still hold. */
   public SaveOptions observe(Observation fact) {
     request.addConsistency(fact.message);
-    formerFacts.add(fact.former);
     return this;
   }
 

@@ -38,7 +38,7 @@ public final class Selection<E> extends Query {
       Map<String, Function<Event, ? extends E>> decoders,
       Map<String, Set<TypeWatch.Expected>> compared,
       Supplier<Criteria> withDefaults) {
-    super(criteria.toMessage(), criteria.former);
+    super(criteria.toMessage());
     this.criteria = criteria;
     this.owner = owner;
     this.compared = compared;

@@ -4,7 +4,6 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
-import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
@@ -37,7 +36,7 @@ final class Session {
   static final SettleRequest EXTEND =
       SettleRequest.newBuilder().setExtend(Extend.getDefaultInstance()).build();
 
-  private static final SettleRequest RELEASE =
+  static final SettleRequest RELEASE =
       SettleRequest.newBuilder().setRelease(Release.getDefaultInstance()).build();
   private static final int SETTLED_AT_ONCE_MAX = 256;
 
@@ -125,22 +124,13 @@ final class Session {
     sendSoon();
   }
 
-  /** A node that names no incarnation does not know {@code release}. */
-  SettleRequest releaseVerdict() {
-    return group.getIncarnation() != 0
-        ? RELEASE
-        : verdictOf(
-            new RetryAfterException(
-                Duration.ZERO, "the worker ended before the event was handled"));
-  }
-
   /**
    * Any release takes the credit away, and spares the events in transit an attempt. No delivery has
    * this tag.
    */
   void leave(Consumer<SettleResult> onResult) {
     unsentCredit = 0;
-    settle(DeliveryTag.getDefaultInstance(), releaseVerdict(), onResult);
+    settle(DeliveryTag.getDefaultInstance(), RELEASE, onResult);
   }
 
   void answer(long requestId, List<SettleResult> results) {

@@ -36,7 +36,7 @@ final class StableJson {
     this.mapper = mapper;
   }
 
-  Json.Text write(Object value) {
+  ByteString write(Object value) {
     // By way of a string, which keeps characters outside the basic plane unescaped.
     var out = new StringWriter();
     var unordered = new HashSet<Integer>();
@@ -48,10 +48,7 @@ final class StableJson {
           e);
     }
     String text = out.toString();
-    ByteString asIterated = ByteString.copyFromUtf8(text);
-    return unordered.isEmpty()
-        ? Json.Text.of(asIterated)
-        : new Json.Text(ByteString.copyFromUtf8(sorted(text, unordered)), asIterated);
+    return ByteString.copyFromUtf8(unordered.isEmpty() ? text : sorted(text, unordered));
   }
 
   /** Sorts the members of the objects and arrays that begin at these offsets. */

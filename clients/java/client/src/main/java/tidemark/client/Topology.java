@@ -189,7 +189,7 @@ final class Topology {
           // If it knows a nonce that the pin lacks, a configured address must be asked.
           isSettled =
               info != null
-                  && Node.identityIn(info).equals(identity.text())
+                  && info.getClusterIdentity().equals(identity.text())
                   && info.getLeaderId() == info.getNodeId()
                   && adopt(List.of(answer));
           loop.schedule(0, this::rest);

@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.google.protobuf.ByteString;
 import java.io.IOException;
 import java.util.Arrays;
 import java.util.HashMap;
@@ -26,13 +27,13 @@ final class TypedJson {
   }
 
   /** Throws {@link IllegalArgumentException} unless the data is read back as the same value. */
-  Json.Text write(String type, Object event) {
-    Json.Text text = writer.write(event);
-    byte[] data = text.bytes().toByteArray();
+  ByteString write(String type, Object event) {
+    ByteString text = writer.write(event);
+    byte[] data = text.toByteArray();
     String problem = "this " + type + " could not be read back: ";
     try {
       Object read = mapper.readValue(data, event.getClass());
-      byte[] again = writer.write(read).bytes().toByteArray();
+      byte[] again = writer.write(read).toByteArray();
       if (data[0] != '{'
           || (!Arrays.equals(data, again)
               && !sorted(mapper.readTree(data)).equals(sorted(mapper.readTree(again))))) {
@@ -72,7 +73,7 @@ final class TypedJson {
 
   /** The same for equal values in every process. */
   String stableText(Object value) {
-    return value == null ? "null" : writer.write(value).bytes().toStringUtf8();
+    return value == null ? "null" : writer.write(value).toStringUtf8();
   }
 
   /** {@code upcast} may be null. */

@@ -3,22 +3,12 @@ package tidemark.client;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Function;
-import java.util.function.Predicate;
 import tidemark.v1.CatchUpSubscribeToEventsResponse;
 
 /** Holds back the events of a save until all of it has arrived. */
 final class WholeSaves {
-  private final Predicate<Event> endsItsSave;
-
   /** The events of one save. */
   private List<Event> pending = new ArrayList<>();
-
-  private boolean hasCaughtUp;
-
-  /** {@code endsItsSave} asks a node that does not mark its batches. */
-  WholeSaves(Predicate<Event> endsItsSave) {
-    this.endsItsSave = endsItsSave;
-  }
 
   /** Each list has the events of one save. */
   static <T> List<List<T>> split(List<T> items, Function<T, Event> eventOf) {
@@ -44,11 +34,7 @@ final class WholeSaves {
   /** Gives the events whose saves are now whole. */
   List<Event> take(SubscriptionFeed.Batch batch) {
     CatchUpSubscribeToEventsResponse message = batch.message();
-    if (message.hasStarted()) {
-      hasCaughtUp = false;
-    }
     if (message.hasCaughtUp()) {
-      hasCaughtUp = true;
       return release(pending.size());
     }
     if (!message.hasEvents()) {
@@ -57,10 +43,7 @@ final class WholeSaves {
     int held = pending.size();
     batch.items().forEach(item -> pending.add((Event) item));
     Event last = pending.getLast();
-    boolean isWhole =
-        message.getEvents().hasHasMore()
-            ? !message.getEvents().getHasMore()
-            : hasCaughtUp && endsItsSave.test(last);
+    boolean isWhole = !message.getEvents().getHasMore();
     int whole = pending.size();
     while (!isWhole && whole > 0 && isOneSave(pending.get(whole - 1), last)) {
       whole = whole <= held ? 0 : whole - 1;

@@ -188,10 +188,7 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
   }
 
   private void warnOfDifference(ConsumeStarted started) {
-    String difference =
-        options.changesQuery && !started.hasDifference()
-            ? "the node is too old to change the query of the group: upgrade the cluster"
-            : started.getDifference();
+    String difference = started.getDifference();
     options.changesQuery = false;
     if (!difference.isEmpty() && differences.add(difference)) {
       LOG.log(
@@ -336,7 +333,7 @@ final class WorkerRun extends ResumingStream<ConsumeRequest, ConsumeResponse> {
   }
 
   private void giveBack(Delivery delivery) {
-    settle(delivery, delivery.session.releaseVerdict(), released -> givenBack++);
+    settle(delivery, Session.RELEASE, released -> givenBack++);
   }
 
   private void conclude(Delivery delivery, SettleRequest verdict) {

@@ -87,7 +87,7 @@ class AsOfTest extends Support {
   }
 
   @Test
-  void aTimeIsFoundAfterAnEmptyPageAndAnOlderNodeGivesNoLaterState() {
+  void aTimeIsFoundAfterAnEmptyPage() {
     var match = new Position(1, 2).toMessage();
     var later = new Position(1, 3).toMessage();
     MockNode node = closing(new MockNode());
@@ -99,11 +99,8 @@ class AsOfTest extends Support {
             .build());
     node.on(
         "GetLatestByCriteria",
-        GetLatestByCriteriaResponse.newBuilder().setContextPosition(later).build());
-    assertFails(
-        ApiException.class,
-        "upgrade",
-        () -> client(node.options()).state("b", LAST, Instant.EPOCH));
+        GetLatestByCriteriaResponse.newBuilder().setContextPosition(match).build());
+    client(node.options()).state("b", LAST, Instant.EPOCH);
     assertEquals(
         later, node.requests("GetEvents", GetEventsRequest.class).get(1).getFromPosition());
     assertEquals(

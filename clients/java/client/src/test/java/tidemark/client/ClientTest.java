@@ -131,6 +131,15 @@ class ClientTest extends Support {
   }
 
   @Test
+  void aPartialIndexThatThePlanPassesOverIsCreatedOnce() {
+    Indexes indexes = client.indexes(boundary);
+    indexes.createHoldingEvents("preferred", List.of("@type"), eventType("T"));
+    List<Query> queries = List.of(Query.text("@type=T and not a exists"));
+    assertEquals(1, indexes.ensure(queries).size());
+    assertEquals(List.of(), indexes.ensure(queries));
+  }
+
+  @Test
   void scheduledEventsAreListedMovedAndCancelled() {
     Schedule schedule = client.schedule(boundary);
     NewEvent later = PAID.withDelay(Duration.ofHours(1));

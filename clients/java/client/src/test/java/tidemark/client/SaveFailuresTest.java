@@ -265,7 +265,7 @@ class SaveFailuresTest extends Support {
     Client client =
         client(brief.on("GetServerInfo", of.apply("a")).options().clusterIdentity("a".repeat(32)));
     client.save("b", PAID);
-    // As an older node, it ignores the identity in the headers.
+    // The mock ignores the identity in the headers, so only the handshake keeps the save away.
     brief.on("GetServerInfo", of.apply("b"));
     until(() ->
         !client

@@ -231,8 +231,7 @@ class SchemasTest extends Support {
       for (String text : given) {
         try {
           written.put(
-              text,
-              types.json.write("Held", types.decode(stored("Held", text))).bytes().toStringUtf8());
+              text, types.json.write("Held", types.decode(stored("Held", text))).toStringUtf8());
         } catch (DecodeException | IllegalArgumentException expected) {
           // Then it must not fit.
         }

@@ -8,7 +8,6 @@ import static tidemark.client.MockNode.refusal;
 import static tidemark.client.RequestContext.EMPTY;
 
 import com.fasterxml.jackson.databind.JsonNode;
-import io.grpc.Status;
 import java.util.Collections;
 import java.util.HexFormat;
 import java.util.List;
@@ -70,12 +69,7 @@ class StampsTest extends Support {
         LOST,
         refusal(Reason.PERMISSION_DENIED),
         refusal(Reason.IDEMPOTENCY_KEY_REUSED));
-    node.on(
-        "GetWriteResult",
-        LOST,
-        found.toBuilder().setFingerprintMatches(true).build(),
-        found,
-        Status.UNIMPLEMENTED);
+    node.on("GetWriteResult", LOST, found.toBuilder().setFingerprintMatches(true).build(), found);
     var unknown =
         assertThrows(
             OutcomeUnknownException.class,
@@ -84,7 +78,6 @@ class StampsTest extends Support {
         "context:ee391ab23ee4e742640442010613ffdd5c5297aad6d3600b0b26e4060ee66008",
         unknown.request().getFingerprint());
     assertTrue(EMPTY.withUser("bob").wrap(() -> unknown.retry()).call().alreadyApplied());
-    assertRefused(Reason.IDEMPOTENCY_KEY_REUSED, unknown::retry);
     assertRefused(Reason.IDEMPOTENCY_KEY_REUSED, unknown::retry);
     assertEquals(1, node.saves().stream().distinct().count());
   }

@@ -2,8 +2,6 @@ package tidemark.client;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import java.util.ArrayDeque;
-import java.util.Deque;
 import java.util.List;
 import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
@@ -11,12 +9,10 @@ import tidemark.v1.CatchUpSubscribeToEventsResponse;
 import tidemark.v1.CaughtUp;
 import tidemark.v1.EventBatch;
 import tidemark.v1.Heartbeat;
-import tidemark.v1.SubscriptionStarted;
 
 /** Each letter is an event, and equal letters are one save. */
 class WholeSavesTest {
-  private final Deque<Boolean> probes = new ArrayDeque<>();
-  private final WholeSaves saves = new WholeSaves(last -> probes.remove());
+  private final WholeSaves saves = new WholeSaves();
 
   @Test
   void aSaveIsHeldBackWhileItMayGoOn() {
@@ -27,17 +23,6 @@ class WholeSavesTest {
     assertEquals("cccd", take(events("cd").setHasMore(false)));
     assertEquals("", take(events("e").setHasMore(true)));
     assertEquals("e", take(message().setCaughtUp(CaughtUp.getDefaultInstance())));
-  }
-
-  @Test
-  void anOlderNodeIsAskedOnlyAfterTheSubscriptionHasCaughtUp() {
-    assertEquals("a", take(events("ab")));
-    assertEquals("b", take(message().setCaughtUp(CaughtUp.getDefaultInstance())));
-    probes.addAll(List.of(false, true));
-    assertEquals("c", take(events("cd")));
-    assertEquals("dd", take(events("d")));
-    take(message().setStarted(SubscriptionStarted.getDefaultInstance()));
-    assertEquals("", take(events("e")));
   }
 
   private static EventBatch.Builder events(String letters) {
