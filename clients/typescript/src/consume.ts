@@ -15,7 +15,7 @@ type OnResult = (result: v1.SettleResult) => void;
 export const ACK: Verdict = { case: "ack", value: create(v1.AckSchema) };
 export const EXTEND: Verdict = { case: "extend", value: create(v1.ExtendSchema) };
 export const AGAIN: Verdict = { case: "nack", value: create(v1.NackSchema, { keepsAttempt: true }) };
-const RELEASE: Verdict = { case: "release", value: create(v1.ReleaseSchema) };
+export const RELEASE: Verdict = { case: "release", value: create(v1.ReleaseSchema) };
 
 const SETTLED_AT_ONCE_MAX = 256;
 /** A node stores no more of a reason. */
@@ -66,15 +66,10 @@ export class Session {
     this.sendSoon();
   }
 
-  /** A node that names no incarnation does not know `release`. */
-  releaseVerdict(): Verdict {
-    return this.group.incarnation ? RELEASE : nack("the worker ended before the event was handled", 0n);
-  }
-
   /** Any release takes the credit away, and spares the events in transit an attempt. No delivery has this tag. */
   leave(onResult: OnResult): void {
     this.unsentCredit = 0;
-    this.settle(create(v1.DeliveryTagSchema), this.releaseVerdict(), onResult);
+    this.settle(create(v1.DeliveryTagSchema), RELEASE, onResult);
   }
 
   answer(requestId: bigint, results: v1.SettleResult[]): void {
@@ -113,9 +108,6 @@ export function verdictOf(error: unknown): Verdict {
   // As a stream, it leaves out a character that was cut.
   const reason = new TextDecoder().decode(bytes, { stream: true });
   if (error instanceof Park) return { case: "park", value: create(v1.ParkSchema, { reason }) };
-  return nack(reason, error instanceof RetryAfter ? BigInt(error.delayMs) : undefined);
-}
-
-function nack(reason: string, delayMs: bigint | undefined): Verdict {
+  const delayMs = error instanceof RetryAfter ? BigInt(error.delayMs) : undefined;
   return { case: "nack", value: create(v1.NackSchema, { reason, delayMs }) };
 }

@@ -1,7 +1,6 @@
 // Read, decide, and save if the facts still hold. If they do not, read and decide again.
 
 import { toBinary } from "@bufbuild/protobuf";
-import { status } from "@grpc/grpc-js";
 import { Attempts, type Cluster } from "./cluster.js";
 import { ApiError, ConflictError, ContendedError, OutcomeUnknownError, UnavailableError } from "./errors.js";
 import { type Event, listOf, type NewEvent, type Tracking, type Written, writtenOf } from "./events.js";
@@ -182,24 +181,17 @@ export class Decider {
   ): Promise<Written | undefined> {
     const { key, fingerprint, signal } = options;
     if (key === undefined || reading.isOptimistic) return undefined;
-    try {
-      const { bond } = reading;
-      const request = { boundary, idempotencyKey: key, fingerprint, consistency: asFreshAs(view) };
-      const small = await onStream(reading, "writeResult", encode(v1.GetWriteResultRequestSchema, request));
-      const call = () =>
-        new Attempts(this.cluster, { signal }, bond).unary(v1.EventStore.method.getWriteResult, request);
-      const { written, fingerprintMatches } = small?.case === "writeResult" ? small.value : await call();
-      if (written && !fingerprintMatches) {
-        const briefly = new Attempts(this.cluster, { signal, timeoutMs: COMPARE_TIMEOUT_MS }, bond);
-        const queries = facts.map((each) => queryMessage(queryOf(each)));
-        await warnOfOtherCondition(briefly, { boundary, key, writeId: written.writeId }, queries);
-      }
-      return written && { ...writtenOf(written), alreadyApplied: true };
-    } catch (error) {
-      // An older node. The key of the save still lets the decision take effect only once.
-      if (error instanceof ApiError && error.code === status.UNIMPLEMENTED) return undefined;
-      throw error;
+    const { bond } = reading;
+    const request = { boundary, idempotencyKey: key, fingerprint, consistency: asFreshAs(view) };
+    const small = await onStream(reading, "writeResult", encode(v1.GetWriteResultRequestSchema, request));
+    const call = () => new Attempts(this.cluster, { signal }, bond).unary(v1.EventStore.method.getWriteResult, request);
+    const { written, fingerprintMatches } = small?.case === "writeResult" ? small.value : await call();
+    if (written && !fingerprintMatches) {
+      const briefly = new Attempts(this.cluster, { signal, timeoutMs: COMPARE_TIMEOUT_MS }, bond);
+      const queries = facts.map((each) => queryMessage(queryOf(each)));
+      await warnOfOtherCondition(briefly, { boundary, key, writeId: written.writeId }, queries);
     }
+    return written && { ...writtenOf(written), alreadyApplied: true };
   }
 }
 

@@ -13,7 +13,6 @@ export interface Pin {
 
 interface Report {
   clusterIdentity: string;
-  clusterId: Uint8Array;
 }
 
 export class Identity {
@@ -39,7 +38,7 @@ export class Identity {
       const asked = this.pin.text;
       try {
         const answer = await ask();
-        const reported = identityIn(answer);
+        const reported = answer.clusterIdentity;
         if (reported && !reported.startsWith(this.pin.text)) {
           throw new Failure("refused", otherCluster(`${node.address} belongs to`, reported, this.pin.text));
         }
@@ -83,11 +82,6 @@ export class Bond {
       throw otherCluster("this cannot go on, because the client now talks to", pin.text, this.pin.text);
     }
   }
-}
-
-/** An older node has only the id. */
-export function identityIn({ clusterIdentity, clusterId }: Report): string {
-  return clusterIdentity || Buffer.from(clusterId).toString("hex");
 }
 
 /** What a node of another cluster has reported. */

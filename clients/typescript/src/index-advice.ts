@@ -67,7 +67,7 @@ export class IndexAdvice {
     }
   }
 
-  /** A plan may pass over a partial index that exists, as those of older nodes do. */
+  /** A plan passes over a partial index that exists if another one also has the matching events. */
   private async absent(boundary: string, wanted: Index[], options: CallOptions): Promise<Index[]> {
     if (!wanted.some(({ where }) => where)) return wanted;
     const { indexes } = await this.client.call(v1.Indexes.method.listIndexes, { boundary }, options);

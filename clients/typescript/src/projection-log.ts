@@ -6,8 +6,7 @@ import { type Checkpoint, clusterIn, isSameCluster, type Log, resume } from "./c
 import type { Client } from "./client.js";
 import { Attempts } from "./cluster.js";
 import { countEvents } from "./count.js";
-import { ApiError, ProjectionError } from "./errors.js";
-import type { Event } from "./events.js";
+import { ProjectionError } from "./errors.js";
 import type { CallOptions } from "./options.js";
 import { type Position, positionMessage, positionOf, START } from "./position.js";
 import { type Query, queryMessage } from "./query.js";
@@ -77,20 +76,6 @@ export class ProjectionLog {
     for await (const event of this.client.read(this.boundary, this.events, { count: 1, descending: true, signal }))
       latest = event.position;
     return latest;
-  }
-
-  /** For a node that does not tell. Nothing if the client may subscribe, but not read. */
-  async endsSave({ position, writeId }: Event, signal: Signal): Promise<boolean | undefined> {
-    const options = { from: position, count: 2, consistency: position, signal };
-    try {
-      for await (const event of this.client.read(this.boundary, this.events, options)) {
-        if (event.position.compare(position) > 0) return event.writeId !== writeId;
-      }
-      return true;
-    } catch (error) {
-      if (error instanceof ApiError && error.reason === "PERMISSION_DENIED") return undefined;
-      throw error;
-    }
   }
 
   subscribe(after: Position, signal: Signal): Subscription {

@@ -10,7 +10,7 @@ import type { ProjectionOptions, Store } from "./projection.js";
 import { type ProjectionLog, shown } from "./projection-log.js";
 import type { Decoded } from "./selection.js";
 import { withProcessSpan } from "./spans.js";
-import type { Arrived, Subscription } from "./subscription.js";
+import type { Subscription } from "./subscription.js";
 import { backoff, now, sleep } from "./waiting.js";
 import { WholeSaves } from "./whole-saves.js";
 
@@ -128,21 +128,17 @@ export class ProjectionRun<E extends { data: object }, Db> {
     const { options, signal, target } = this;
     const saves = new WholeSaves();
     let reported: { position: Position; isWell: boolean; nextAt: number } | undefined;
-    for (let isLive = false; ;) {
+    for (;;) {
       const arrived = await subscription.batch(IDLE_MS);
       if (!arrived) continue;
-      if (!["", log.incarnation].includes(arrived.incarnation) || !isSameCluster(arrived.cluster, log.cluster))
-        return false;
+      if (arrived.incarnation !== log.incarnation || !isSameCluster(arrived.cluster, log.cluster)) return false;
       if (!reported) {
         // The instance that had the name may have gone on after we have read the checkpoint.
         if ((await options.store.checkpoint(options.name)) !== text) return false;
         await this.takeOver(checkpoint, log);
         reported = { position: checkpoint.position, isWell: false, nextAt: 0 };
       }
-      isLive ||= arrived.isCaughtUp;
-      const isWhole = await this.isWhole(arrived, saves, isLive);
-      if (isWhole === undefined) return false;
-      const events = saves.take(arrived.events, isWhole);
+      const events = saves.take(arrived.events, arrived.isCaughtUp || !arrived.hasMore);
       const applied = events.at(-1)?.position ?? checkpoint.applied;
       const reached = saves.held.length > 0 ? applied : arrived.position;
       const position = reached.compare(checkpoint.position) > 0 ? reached : checkpoint.position;
@@ -180,13 +176,6 @@ export class ProjectionRun<E extends { data: object }, Db> {
         `begins without the events of ${log.boundary} up to ${log.cut}, which retention has removed`,
       );
     }
-  }
-
-  /** Whether no save goes on after what has arrived. Nothing if only a new subscription can tell. */
-  private async isWhole(arrived: Arrived, saves: WholeSaves, isLive: boolean): Promise<boolean | undefined> {
-    const last = arrived.events.at(-1) ?? saves.held.at(-1);
-    if (arrived.isCaughtUp || !last) return true;
-    return arrived.hasMore === undefined && isLive ? this.log.endsSave(last, this.signal) : arrived.hasMore === false;
   }
 
   private async commit(expected: string, next: string, events: Event[]): Promise<boolean> {

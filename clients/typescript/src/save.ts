@@ -2,7 +2,6 @@
 
 import { createHash, randomUUID } from "node:crypto";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { status } from "@grpc/grpc-js";
 import type { Client } from "./client.js";
 import { Attempts, type Cluster } from "./cluster.js";
 import { ApiError, ClosedError, isAboutCaller, OutcomeUnknownError, UnavailableError } from "./errors.js";
@@ -187,9 +186,7 @@ async function firstResult(
 ): Promise<v1.WriteResult> {
   if (failureOf(refusal).error.reason !== "IDEMPOTENCY_KEY_REUSED") throw refusal;
   const request = encode(v1.GetWriteResultRequestSchema, { boundary, idempotencyKey, fingerprint });
-  const first = await node.unary(v1.EventStore.method.getWriteResult, request, attempt).catch((thrown) => {
-    throw failureOf(thrown).error.code === status.UNIMPLEMENTED ? refusal : thrown;
-  });
+  const first = await node.unary(v1.EventStore.method.getWriteResult, request, attempt);
   if (!first.written || !first.fingerprintMatches) throw refusal;
   return { ...first.written, alreadyApplied: true };
 }

@@ -43,7 +43,7 @@ export class CaughtUp {
 export interface Arrived {
   events: Event[];
   /** As in the latest `v1.EventBatch`. */
-  hasMore: boolean | undefined;
+  hasMore: boolean;
   isCaughtUp: boolean;
   position: Position;
   incarnation: string;
@@ -64,7 +64,7 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
   private taken: Position | undefined;
   /** The last event that has arrived, or else the start. */
   private lastEvent = START;
-  private hasMore: boolean | undefined;
+  private hasMore = false;
   /** Of the latest stream that has started. */
   private started: { pin: Pin; epoch: string } | undefined;
   /** When the open stream has started. */
@@ -222,7 +222,7 @@ export class Subscription implements AsyncIterable<Event>, AsyncDisposable {
       // The start holds, even if the stored position or the latest event changes before a break.
       if (!this.taken && item.value.afterPosition) this.taken = this.lastEvent = positionOf(item.value.afterPosition);
     } else if (item.case === "events") {
-      this.hasMore = item.value.hasMore;
+      this.hasMore = item.value.hasMore ?? false;
       const events = item.value.events.map(eventOf);
       this.lastEvent = events.at(-1)?.position ?? this.lastEvent;
       this.feed.put(events);

@@ -5,7 +5,7 @@
 import { status } from "@grpc/grpc-js";
 import { type ApiError, isAboutCaller, localError } from "./errors.js";
 import { Failure } from "./failure.js";
-import { foreignIdentity, identityIn } from "./identity.js";
+import { foreignIdentity } from "./identity.js";
 import { debug } from "./log.js";
 import type { Connector } from "./transport/connector.js";
 import { Node } from "./transport/node.js";
@@ -170,7 +170,7 @@ export class Topology {
     const node = this.preferred;
     const info = await ask(node);
     // If it knows a nonce that the pin lacks, a configured address must be asked.
-    if (info instanceof Failure || identityIn(info) !== this.connector.identity.pin.text) return false;
+    if (info instanceof Failure || info.clusterIdentity !== this.connector.identity.pin.text) return false;
     return info.leaderId === info.nodeId && this.adopt(new Map([[node, info]]));
   }
 

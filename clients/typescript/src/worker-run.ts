@@ -3,7 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { Attempts, type Cluster, hasWorked } from "./cluster.js";
-import { ACK, AGAIN, EXTEND, Session, type Verdict, verdictOf } from "./consume.js";
+import { ACK, AGAIN, EXTEND, RELEASE, Session, type Verdict, verdictOf } from "./consume.js";
 import { UnavailableError } from "./errors.js";
 import { eventOf } from "./events.js";
 import { Failure, failureOf } from "./failure.js";
@@ -241,7 +241,7 @@ export class Run {
   }
 
   private giveBack(delivery: Delivery): void {
-    this.settle(delivery, "giving back", delivery.session.releaseVerdict());
+    this.settle(delivery, "giving back", RELEASE);
   }
 
   private settle({ key, session, tag }: Delivery, about: About, verdict: Verdict): void {

@@ -87,10 +87,8 @@ export class Worker {
     this.running?.stop();
   }
 
-  private onStart(started: ConsumeStarted): void {
+  private onStart({ difference }: ConsumeStarted): void {
     const { opening } = this.plan;
-    const tooOld = `the node is too old to change the query of the group ${opening.group}: upgrade it, and start again`;
-    const difference = started.difference ?? (opening.changeQuery ? tooOld : "");
     // Otherwise the workers of two releases would undo each other's change whenever they reconnect.
     opening.changeQuery = false;
     if (!difference || this.differences.has(difference)) return;

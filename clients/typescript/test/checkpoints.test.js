@@ -177,28 +177,18 @@ const at = (n) => ({ commitPosition: 1n, preparePosition: BigInt(n) });
 const stored = (n) => ({ eventType: "Paid", data: Buffer.from(paid(n).data), writeId: String(n)[0], position: at(n) });
 const batch = (numbers, hasMore) => ({ item: { case: "events", value: { events: numbers.map(stored), hasMore } } });
 const caughtUp = (n) => ({ item: { case: "caughtUp", value: { position: at(n) } } });
-const page = (...numbers) => ({ events: numbers.map(stored) });
 const STARTED = { item: { case: "started", value: { afterPosition: {} } } };
 const BEAT = { item: { case: "heartbeat", value: { position: at(21) } } };
 const DESCRIBED = { GetBoundary: [{ boundary: { incarnation: 7n } }], CommitPosition: [{}] };
 
-for (const [what, streams, ReadEvents] of [
-  ["a node that tells", [[batch([10, 20], true), batch([21], true), BEAT, batch([22], false)]]],
-  ["an older node", [[batch([10, 20]), batch([21]), BEAT, batch([22]), caughtUp(22)]]],
+for (const [what, streams] of [
+  ["a last batch", [[batch([10, 20], true), batch([21], true), BEAT, batch([22], false)]]],
+  ["a subscription that catches up", [[batch([10, 20], true), batch([21, 22], true), caughtUp(22)]]],
   ["a break", [[batch([10, 20], true), refusal("STOPPING")], [batch([21, 22], false)]]],
-  ["an older node, caught up", [[caughtUp(1), batch([10, 20]), batch([21, 22])]], [page(20, 21), page(22)]],
-  [
-    "no right to read",
-    [
-      [batch([10]), caughtUp(10), batch([20])],
-      [batch([20, 21, 22]), caughtUp(22)],
-    ],
-    [refusal("PERMISSION_DENIED")],
-  ],
 ]) {
   test(`the beginning of a save is held back, with ${what}`, async (t) => {
     const CatchUpSubscribeToEvents = streams.map((stream) => [STARTED, ...stream, SILENT]);
-    const node = await mockNode(t, { ...DESCRIBED, CatchUpSubscribeToEvents, ReadEvents });
+    const node = await mockNode(t, { ...DESCRIBED, CatchUpSubscribeToEvents });
     const [{ store, projection }, stop] = [inMemory(node.client(), "b"), new AbortController()];
     const running = projection.run(stop);
     await Promise.race([running, until(() => store.text.startsWith("1/22 "))]);

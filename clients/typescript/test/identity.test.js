@@ -1,4 +1,4 @@
-// A client talks to one cluster, also to nodes that do not check its identity.
+// A client talks to one cluster. These nodes do not check its identity, so only the handshake does.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,11 +6,15 @@ import * as tm from "tidemark-client";
 import { LOST, mockNode, PAUSE, refusal } from "./mock-node.js";
 import { clientFor, PAID, thrownBy, until } from "./support.js";
 
-const [OURS, THEIRS] = [1, 2].map((byte) => Buffer.alloc(16, byte));
+const [OURS, THEIRS] = [1, 2].map((byte) => Buffer.alloc(16, byte).toString("hex"));
 const WRITTEN = { logPosition: { commitPosition: 5n } };
 
-function memberOf(clusterId, info = {}) {
-  return { GetServerInfo: [{ clusterId }], GetClusterInfo: [{ clusterId, ...info }], SaveEventsStream: [WRITTEN] };
+function memberOf(clusterIdentity, info = {}) {
+  return {
+    GetServerInfo: [{ clusterIdentity }],
+    GetClusterInfo: [{ clusterIdentity, ...info }],
+    SaveEventsStream: [WRITTEN],
+  };
 }
 
 function warningsOf(t) {
@@ -27,7 +31,7 @@ test("an advertised address of another cluster gets no save", async (t) => {
   do await client.save("b", PAID);
   while (!warnings().includes(`${stranger.address} is not used`));
   assert.deepEqual(stranger.requests.SaveEventsStream, []);
-  assert.equal(client.clusterIdentity, OURS.toString("hex"));
+  assert.equal(client.clusterIdentity, OURS);
   assert.equal(own.headers.SaveEventsStream[0]["tidemark-cluster-identity"], client.clusterIdentity);
 });
 
@@ -36,14 +40,14 @@ test("a round that began before the members were known moves nothing", async (t)
   const member = await mockNode(t, memberOf(OURS, { nodeId: 2n, leaderId: 1n }));
   const members = [{ nodeId: 2n, clientAddress: member.address }];
   const own = await mockNode(t, memberOf(OURS, { nodeId: 1n, leaderId: 1n, members }));
-  const detail = { case: "subject", value: { what: THEIRS.toString("hex") } };
+  const detail = { case: "subject", value: { what: THEIRS } };
   const [[info], foreign] = [own.script.GetClusterInfo, refusal("OTHER_CLUSTER", { detail })];
   // Connecting and the first refresh in the background both ask. The slower one asks again once the identity is pinned.
   own.script.GetClusterInfo = [[PAUSE, foreign], info, foreign, info];
   const client = await tm.Client.connect(own.address);
   t.after(() => client.close());
-  await until(() => warnings().includes(THEIRS.toString("hex")) || own.requests.GetClusterInfo.length > 3);
-  assert.equal(client.clusterIdentity, OURS.toString("hex"));
+  await until(() => warnings().includes(THEIRS) || own.requests.GetClusterInfo.length > 3);
+  assert.equal(client.clusterIdentity, OURS);
   assert.doesNotMatch(warnings(), /now lead to/);
 });
 
@@ -58,7 +62,7 @@ test("a known neighbour does not replace a cluster that is down", async (t) => {
   await until(() => warnings().includes("is not used"));
   own.server.forceShutdown();
   await assert.rejects(client.save("b", PAID, { timeoutMs: 1500 }));
-  assert.deepEqual([neighbour.requests.SaveEventsStream, client.clusterIdentity], [[], OURS.toString("hex")]);
+  assert.deepEqual([neighbour.requests.SaveEventsStream, client.clusterIdentity], [[], OURS]);
 });
 
 test("a save of unknown outcome is not retried in another cluster", async (t) => {

@@ -35,22 +35,14 @@ test("a key with another fingerprint is refused", async (t) => {
 
 test("a worker changes the query once, and warns once", async (t) => {
   const warnings = warningsOf(t);
-  for (const difference of ["another order", undefined]) {
-    const group = { definition: { ackTimeoutMs: 30_000n } };
-    const started = { item: { case: "started", value: { group, difference } } };
-    const node = await mockNode(t, { Consume: ["STOPPING", "NOT_FOUND"].map((reason) => [started, refusal(reason)]) });
-    assert.throws(() => node.client().worker("b", "g", { changeQuery: true }), /give create/);
-    await assert.rejects(
-      node.client().worker("b", "g", { create: {}, changeQuery: true }).run(assert.fail),
-      tm.ApiError,
-    );
-    assert.deepEqual(
-      node.requests.Consume.map(({ item }) => item.value.changeQuery),
-      [true, false],
-    );
-    assert.match(
-      warnings.splice(0).join("\n"),
-      new RegExp(`^tidemark: a worker in b: .*${difference ?? "too old"}.*$`),
-    );
-  }
+  const group = { definition: { ackTimeoutMs: 30_000n } };
+  const started = { item: { case: "started", value: { group, difference: "another order" } } };
+  const node = await mockNode(t, { Consume: ["STOPPING", "NOT_FOUND"].map((reason) => [started, refusal(reason)]) });
+  assert.throws(() => node.client().worker("b", "g", { changeQuery: true }), /give create/);
+  await assert.rejects(node.client().worker("b", "g", { create: {}, changeQuery: true }).run(assert.fail), tm.ApiError);
+  assert.deepEqual(
+    node.requests.Consume.map(({ item }) => item.value.changeQuery),
+    [true, false],
+  );
+  assert.deepEqual(warnings, ["tidemark: a worker in b: another order"]);
 });

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { toBinary } from "@bufbuild/protobuf";
-import { status } from "@grpc/grpc-js";
 import * as tm from "tidemark-client";
 import { fixture } from "tidemark-client/testing";
 import { z } from "zod";
@@ -99,14 +98,14 @@ test("a key may be repeated with another correlation id, but not with other even
 test("a retry keeps its context, and finds the result of an earlier request", async (t) => {
   const node = await mockNode(t, {
     SaveEventsStream: [LOST, refusal("PERMISSION_DENIED"), refusal(REUSED.reason)],
-    GetWriteResult: [LOST, { written: {}, fingerprintMatches: true }, { written: {} }, status.UNIMPLEMENTED],
+    GetWriteResult: [LOST, { written: {}, fingerprintMatches: true }, { written: {} }],
   });
   const unknown = await thrownBy(inRequest("r1", () => node.client().save("b", PAID)));
   const first = lastSave(node);
   assert.equal(first.fingerprint, "context:ee391ab23ee4e742640442010613ffdd5c5297aad6d3600b0b26e4060ee66008");
   assert.ok((await inRequest("r2", () => unknown.retry())).alreadyApplied);
   assert.deepEqual(lastSave(node), first);
-  for (const _ of "12") await assert.rejects(unknown.retry(), REUSED);
+  await assert.rejects(unknown.retry(), REUSED);
 });
 
 test("a handler gets the context of its event on request, and never that of its worker", async (t) => {

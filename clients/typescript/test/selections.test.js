@@ -410,6 +410,13 @@ test("the events without a field get an index", async (t) => {
   assert.deepEqual(await client.ensureIndexes(boundary, [model]), []);
 });
 
+test("a partial index that the plan passes over is created once", async (t) => {
+  const { client, boundary } = await newBoundary(t);
+  await client.createIndex(boundary, "preferred", ["@type"], { where: "@type=T", holdsEvents: true });
+  const ensure = () => client.ensureIndexes(boundary, ["@type=T and not a exists"]);
+  assert.deepEqual([(await ensure()).length, await ensure()], [1, []]);
+});
+
 test("another JSON type is warned of once", async (t) => {
   const [selection, warnings] = [bought.where("count", (count) => count.gt(9)).or(misc), warningsOf(t)];
   for (const count of [42, null, "42", "43"]) {

@@ -30,6 +30,7 @@ export class Mark {
 
   /** Goes on with the next read, unless that shows other matches up to here. */
   continuesIn(view: v1.ReadState, [event]: Event[]): boolean {
+    // A node has no digest until it has the cluster's nonce.
     const origin = view.clusterDigest === undefined ? "" : `${view.clusterDigest}.${view.incarnation}.${view.erasedId}`;
     if (this.origin === "") {
       this.origin = origin;

@@ -85,7 +85,7 @@ export class FactReader {
     return found;
   }
 
-  /** Gives nothing if the latest attempt has read linearizably. */
+  /** Gives nothing if the latest attempt has read linearizably, as a node does until it has the cluster's nonce. */
   basis(): v1.Basis | undefined {
     const viewToken = this.first?.viewToken;
     if (!this.reading.isOptimistic || viewToken === undefined) return undefined;
@@ -99,8 +99,7 @@ export class FactReader {
   /** Gives nothing if the reads do not show one state. */
   private async readOneState(): Promise<Found[] | undefined> {
     const { parts } = this;
-    // An older node cannot read the latest matches as of a position, and the first read needs none.
-    const leading = parts.find(({ facts }) => facts instanceof Latest) ?? parts[0];
+    const [leading] = parts;
     if (!leading) return [];
     for (const { history } of parts) if (history.mark.origin === "") history.clear();
     this.first = undefined;
@@ -110,7 +109,7 @@ export class FactReader {
     // A read lacks what had expired or was removed by then, perhaps a part of the same save.
     const fits = ({ found, view }: Read) =>
       isWithin(found.position, first.view) && !parts.some(({ history }) => history.mark.hasLostEvents(view));
-    const lives = new Set(reads.flatMap(({ view }) => view.incarnation ?? []));
+    const lives = new Set(reads.map(({ view }) => view.incarnation));
     return parts.length === 1 || (lives.size <= 1 && reads.every(fits)) ? reads.map(({ found }) => found) : undefined;
   }
 
@@ -118,12 +117,6 @@ export class FactReader {
     if (facts instanceof Latest) {
       const until = this.asOf && isWithin(this.asOf, this.first ?? NO_VIEW) ? this.asOf : undefined;
       const read = await readLatest(this.reading, facts.query, this.first, until);
-      if (this.isTooLate(read.found.position)) {
-        const message = "the node is too old to read the latest event as of a position: upgrade the cluster";
-        throw new ApiError(
-          create(v1.ErrorSchema, { code: status.UNIMPLEMENTED, reason: v1.Reason.NOT_SUPPORTED, message }),
-        );
-      }
       await history.add(eventsOf([read.found]));
       return read;
     }
@@ -205,7 +198,7 @@ function consistencyOf({ isOptimistic }: Reading, first?: v1.ReadState): v1.Read
   return isOptimistic && !first ? OPTIMISTIC : asFreshAs(first);
 }
 
-/** Nothing, which is linearizable, without an earlier view. */
+/** Nothing, which is linearizable, without an earlier view or if its node did not have the cluster's nonce yet. */
 export function asFreshAs(view: v1.ReadState | undefined): v1.ReadConsistency | undefined {
   if (view?.clusterDigest === undefined) return undefined;
   const { appliedIndex, appliedEventId, clockMs, clusterDigest } = view;
@@ -228,7 +221,7 @@ export async function onStream(
     bond.fix();
     return result;
   } catch (error) {
-    // An older node or a proxy may refuse only the stream.
+    // A proxy may refuse only the stream.
     if (error instanceof ApiError && !isAboutCaller(error)) return undefined;
     throw error;
   }

@@ -142,7 +142,7 @@ export class Pool {
     return { authorization, ended };
   }
 
-  /** Older nodes ignore the identity in the headers, so the client compares it itself before it sends anything. */
+  /** Pins the cluster, or finds that the node belongs to another one, before anything else is sent. */
   private async check(link: Link, authorization: string | undefined): Promise<{ failure?: Failure }> {
     const { identity } = this.connector;
     try {
