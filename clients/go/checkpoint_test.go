@@ -84,8 +84,8 @@ func transfers(first int64, writes string) (events []*v1.Event) {
 	return events
 }
 
-func transferBatch(first int64, writes string, hasMore *bool) *subscribed {
-	return &subscribed{Item: &v1.CatchUpSubscribeToEventsResponse_Events{Events: &v1.EventBatch{Events: transfers(first, writes), HasMore: hasMore}}}
+func transferBatch(first int64, writes string, hasMore bool) *subscribed {
+	return &subscribed{Item: &v1.CatchUpSubscribeToEventsResponse_Events{Events: &v1.EventBatch{Events: transfers(first, writes), HasMore: &hasMore}}}
 }
 
 // project runs a projection until its node refuses it.
@@ -113,8 +113,8 @@ func TestAProjectionHoldsASaveBackUntilItIsWhole(t *testing.T) {
 	heartbeat := &subscribed{Item: &v1.CatchUpSubscribeToEventsResponse_Heartbeat{Heartbeat: &v1.Heartbeat{Position: at(9)}}}
 	var store memoryStore
 	node, err := project(t, &store, script{subscribe: {
-		[]any{started(0), transferBatch(1, "aab", new(true)), transferBatch(4, "b", new(true)), codes.Unavailable},
-		[]any{started(4), transferBatch(5, "bc", new(false)), transferBatch(7, "dee", new(true)), heartbeat, refusal(v1.Reason_BOUNDARY_DELETED)},
+		[]any{started(0), transferBatch(1, "aab", true), transferBatch(4, "b", true), codes.Unavailable},
+		[]any{started(4), transferBatch(5, "bc", false), transferBatch(7, "dee", true), heartbeat, refusal(v1.Reason_BOUNDARY_DELETED)},
 	}})
 	testkit.Equal(t, ReasonOf(err), v1.Reason_BOUNDARY_DELETED)
 	testkit.Equal(t, store.batches, []string{"aa", "bbbc", "d"})
@@ -122,22 +122,14 @@ func TestAProjectionHoldsASaveBackUntilItIsWhole(t *testing.T) {
 	testkit.Equal(t, PositionFromProto(node.last("CommitPosition").message.(*v1.CommitPositionRequest).Position), Position{1, 7})
 }
 
-func TestAnOlderNodeIsAskedWhetherASaveGoesOn(t *testing.T) {
+func TestASaveIsWholeOnceTheSubscriptionHasCaughtUp(t *testing.T) {
 	t.Parallel()
 	caughtUp := &subscribed{Item: &v1.CatchUpSubscribeToEventsResponse_CaughtUp{CaughtUp: &v1.CaughtUp{Position: at(3)}}}
 	var store memoryStore
-	_, _ = project(t, &store, script{
-		subscribe: {
-			[]any{started(0), transferBatch(1, "ab", nil), transferBatch(3, "b", nil), caughtUp,
-				transferBatch(4, "c", nil), transferBatch(5, "c", nil), transferBatch(6, "d", nil), silent},
-			[]any{started(5), transferBatch(6, "dde", nil), refusal(v1.Reason_BOUNDARY_DELETED)},
-		},
-		"ReadEvents": {
-			&v1.ReadEventsResponse{Events: transfers(4, "cc")}, &v1.ReadEventsResponse{Events: transfers(5, "cd")},
-			refusal(v1.Reason_PERMISSION_DENIED),
-		},
-	})
-	testkit.Equal(t, store.batches, []string{"a", "bb", "cc", "dd"})
+	_, _ = project(t, &store, script{subscribe: {
+		[]any{started(0), transferBatch(1, "ab", true), transferBatch(3, "b", true), caughtUp, refusal(v1.Reason_BOUNDARY_DELETED)},
+	}})
+	testkit.Equal(t, store.batches, []string{"a", "bb"})
 }
 
 func TestAProjectionGoesOnInTheClusterThatARestoreHasMade(t *testing.T) {

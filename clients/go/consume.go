@@ -74,7 +74,7 @@ func (c *consumer) serve(ctx context.Context, n *node, deadline time.Time) error
 	}
 	n.succeeded()
 	c.hasStarted = true
-	c.warnOfDifference(open, response.GetStarted())
+	c.warnOfDifference(response.GetStarted())
 	startedAt := time.Now()
 
 	s := newSession(group, int(open.Credit))
@@ -100,11 +100,8 @@ func (c *consumer) serve(ctx context.Context, n *node, deadline time.Time) error
 	}
 }
 
-func (c *consumer) warnOfDifference(open *v1.ConsumeOpen, started *v1.ConsumeStarted) {
+func (c *consumer) warnOfDifference(started *v1.ConsumeStarted) {
 	warning := started.GetDifference()
-	if open.ChangeQuery && started.Difference == nil {
-		warning = "the node is too old to change the query of a group: upgrade it, and start the worker again"
-	}
 	if warning != "" && !slices.Contains(c.warnings, warning) {
 		c.warnings = append(c.warnings, warning)
 		c.logger.Warn("tidemark: " + warning)

@@ -71,5 +71,5 @@ func TestAWorkerAsksOnceForItsQueryAndWarnsOnceOfEachDifference(t *testing.T) {
 	changes := func(i int) bool {
 		return node.requests("Consume")[i].message.(*v1.ConsumeRequest).GetOpen().ChangeQuery
 	}
-	testkit.Equal(t, []any{changes(0), changes(1), log.Count("too old"), log.Count("another order")}, []any{true, false, 1, 1})
+	testkit.Equal(t, []any{changes(0), changes(1), log.Count("another order")}, []any{true, false, 1})
 }

@@ -7,9 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	v1 "tidemark/v1"
 )
 
@@ -174,10 +171,6 @@ func (d *decision) lookUp(ctx context.Context, view *v1.ReadState) (*Written, er
 	if err == nil && response == nil {
 		response = &v1.GetWriteResultResponse{}
 		err = d.client.newAttempts(ctx).unary(ctx, call{method: v1.EventStore_GetWriteResult_FullMethodName, bond: b}, request, response)
-	}
-	if status.Code(err) == codes.Unimplemented {
-		// An older node. The key of the save still lets the decision take effect only once.
-		return nil, nil
 	}
 	if err != nil || response.Written == nil {
 		return nil, err

@@ -97,7 +97,7 @@ func (t *topology) confirm(ctx context.Context) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	// If it knows a nonce that the pin lacks, a configured address must be asked.
-	return p.failure == nil && identityIn(p.info) == t.client.identity.current().text &&
+	return p.failure == nil && p.info.GetClusterIdentity() == t.client.identity.current().text &&
 		p.info.LeaderId == p.info.NodeId && t.adopt([]probe{p})
 }
 

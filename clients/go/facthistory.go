@@ -37,6 +37,7 @@ func (m *mark) hasLostEvents(view *v1.ReadState) bool {
 // continuesIn goes on with a read from next, unless that shows other matches up to here.
 func (m *mark) continuesIn(view *v1.ReadState, events []*Event) bool {
 	var origin string
+	// A node has no digest until it has the cluster's nonce.
 	if view != nil && view.ClusterDigest != nil {
 		origin = fmt.Sprintf("%d.%d.%d", view.GetClusterDigest(), view.GetIncarnation(), view.GetErasedId())
 	}

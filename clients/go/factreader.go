@@ -80,7 +80,7 @@ func (r *factReader) read(ctx context.Context) (found []Found, err error) {
 	return found, err
 }
 
-// basis is nil if the latest attempt has read linearizably.
+// basis is nil if the latest attempt has read linearizably, as a node does until it has the cluster's nonce.
 func (r *factReader) basis() *v1.Basis {
 	if !r.isOptimistic || r.first == nil || r.first.ViewToken == nil {
 		return nil
@@ -109,32 +109,27 @@ func (r *factReader) readOneState(ctx context.Context) (_ []Found, err error) {
 			h.clear()
 		}
 	}
-	// An older node cannot read the latest matches as of a position, and the first read needs none.
-	leading := max(slices.IndexFunc(r.histories, func(h *factHistory) bool { return h.isLatest }), 0)
-	h := r.histories[leading]
-	if all[leading], r.first, err = r.finish(ctx, h, r.ask(ctx, h, &r.bond)); err != nil || count == 1 {
+	leading := r.histories[0]
+	if all[0], r.first, err = r.finish(ctx, leading, r.ask(ctx, leading, &r.bond)); err != nil || count == 1 {
 		return all, err
 	}
+	views[0] = r.first
 	var asking sync.WaitGroup
-	for i, h := range r.histories {
-		if i != leading {
-			asking.Go(func() { asked[i] = r.ask(ctx, h, new(r.bond)) })
-		}
+	for i := 1; i < count; i++ {
+		asking.Go(func() { asked[i] = r.ask(ctx, r.histories[i], new(r.bond)) })
 	}
 	asking.Wait()
 	// In the caller's goroutine, because it runs the application's folds.
-	for i, h := range r.histories {
-		if i == leading {
-			views[i] = r.first
-		} else if all[i], views[i], err = r.finish(ctx, h, asked[i]); err != nil {
+	for i := 1; i < count; i++ {
+		if all[i], views[i], err = r.finish(ctx, r.histories[i], asked[i]); err != nil {
 			return nil, err
 		}
 	}
 	for i, view := range views {
-		own, first := view.GetIncarnation(), r.first.GetIncarnation()
+		isRecreated := view.GetIncarnation() != r.first.GetIncarnation()
 		// A read lacks what had expired or was removed by then, perhaps a part of the same save.
 		lacks := func(h *factHistory) bool { return h.hasLostEvents(view) }
-		if own != first && min(own, first) > 0 || !isWithin(all[i].Position, r.first) || slices.ContainsFunc(r.histories, lacks) {
+		if isRecreated || !isWithin(all[i].Position, r.first) || slices.ContainsFunc(r.histories, lacks) {
 			return nil, nil
 		}
 	}
@@ -194,10 +189,6 @@ func (r *factReader) readLatest(ctx context.Context, h *factHistory, first small
 		}
 		r.bond.isFixed = true
 		position := PositionFromProto(page.ContextPosition)
-		if r.isTooLate(position) {
-			const message = "the node is too old to read the latest event as of a position: upgrade the cluster"
-			return Found{}, nil, &APIError{Code: codes.Unimplemented, Reason: v1.Reason_NOT_SUPPORTED, Message: message}
-		}
 		if request.FromIndex > 0 && position != found.Position {
 			// If a fact has changed between two pages, it may do so each time. One response is of one view.
 			found, request.FromIndex, request.Count = Found{}, 0, 0
@@ -286,7 +277,7 @@ func (r *factReader) add(h *factHistory, events []*Event, view *v1.ReadState) (b
 	return len(within) == len(events), h.add(within)
 }
 
-// asFreshAs is linearizable without an earlier view.
+// asFreshAs is linearizable without an earlier view, or if its node did not have the cluster's nonce yet.
 func asFreshAs(view *v1.ReadState) *v1.ReadConsistency {
 	if view == nil || view.ClusterDigest == nil {
 		return Linearizable().proto()

@@ -53,7 +53,7 @@ func (o origin) headers() []string {
 // An update is one message of a node, or the error that has ended the attempts.
 type update struct {
 	events     []*Event
-	hasMore    *bool // As in [v1.EventBatch].
+	hasMore    bool // As in [v1.EventBatch].
 	isCaughtUp bool
 	position   *Position // After this message. Nil if none is known yet.
 	origin     origin
@@ -163,7 +163,7 @@ func (f *feed) take(response *v1.CatchUpSubscribeToEventsResponse) (u update) {
 			f.lastEvent = PositionFromProto(position)
 		}
 	case *v1.CatchUpSubscribeToEventsResponse_Events:
-		u.events, u.hasMore = eventsFromProto(item.Events.Events), item.Events.HasMore
+		u.events, u.hasMore = eventsFromProto(item.Events.Events), item.Events.GetHasMore()
 		if count := len(u.events); count > 0 {
 			position = item.Events.Events[count-1].Position
 			f.lastEvent = PositionFromProto(position)

@@ -1,8 +1,6 @@
 package tidemark
 
 import (
-	"cmp"
-	"encoding/hex"
 	"fmt"
 	"regexp"
 	"strings"
@@ -68,12 +66,6 @@ func (i *identity) move(text string) {
 // An identityReport is a response that names the cluster of its node.
 type identityReport interface {
 	GetClusterIdentity() string
-	GetClusterId() []byte
-}
-
-// identityIn falls back on the id, which is all that an older node has.
-func identityIn(report identityReport) string {
-	return cmp.Or(report.GetClusterIdentity(), hex.EncodeToString(report.GetClusterId()))
 }
 
 // verify calls ask, which fills the report, and returns the pin that the node matches.
@@ -83,7 +75,7 @@ func (i *identity) verify(e endpoint, report identityReport, ask func(pin) error
 		err := ask(asked)
 		if err == nil {
 			var matched pin
-			if matched, err = i.match(e, identityIn(report)); err == nil {
+			if matched, err = i.match(e, report.GetClusterIdentity()); err == nil {
 				return matched, nil
 			}
 		}

@@ -44,7 +44,7 @@ func (c *Client) EnsureIndexes(ctx context.Context, boundary string, queries ...
 		}
 	}
 	indexes := v1.NewIndexesClient(c.Conn())
-	// An older node does not use a partial index that is there.
+	// A plan passes over a partial index that exists if another one also has the matching events.
 	maps.DeleteFunc(missing, func(name string, definition *v1.IndexDefinition) bool {
 		if definition.Where == nil {
 			return false

@@ -103,6 +103,19 @@ func TestIndexesAreCreatedOnceAndNamedAsInTheOtherLanguages(t *testing.T) {
 	}
 }
 
+func TestAPartialIndexThatThePlanPassesOverIsCreatedOnce(t *testing.T) {
+	t.Parallel()
+	f := tidemarktest.New(t)
+	preferred := &v1.IndexDefinition{
+		Name: "preferred", Fields: []*v1.IndexField{{JsonKey: "__eventType"}}, Where: &v1.Query{Text: "@type=T"}, HoldsEvents: true,
+	}
+	testkit.Must(v1.NewIndexesClient(f.Client.Conn()).CreateIndex(t.Context(), &v1.CreateIndexRequest{Boundary: f.Boundary, Definition: preferred}))
+	for _, want := range []int{1, 0} {
+		names := testkit.Must(f.Client.EnsureIndexes(t.Context(), f.Boundary, tidemark.QueryText("@type=T and not a exists")))
+		testkit.Equal(t, len(names), want)
+	}
+}
+
 func TestAStateThatJSONWouldChangeIsNotCached(t *testing.T) {
 	t.Parallel()
 	var log testkit.Log

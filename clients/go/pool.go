@@ -194,7 +194,7 @@ func (p *pool) sweep() {
 	}
 }
 
-// shakeHands compares the identity before anything else is sent, because older nodes ignore it in the headers.
+// shakeHands pins the cluster, or finds that the node belongs to another one, before anything else is sent.
 func (p *pool) shakeHands(l *link, h *handshake) {
 	defer close(h.done)
 	ctx, cancel := context.WithTimeout(p.client.lifetime, handshakeTimeout)

@@ -83,7 +83,7 @@ func (r *projectionRun[E, Tx]) follow(ctx context.Context, target *Position) err
 }
 
 func (r *projectionRun[E, Tx]) consume(ctx context.Context, subscription *Subscription, target *Position) error {
-	saves := wholeSaves{client: r.Client, boundary: r.Boundary, query: r.Events.Query()}
+	var saves wholeSaves
 	for isActive, isDone := false, false; !isDone; {
 		u, err := r.receive(ctx, subscription)
 		if err != nil {
@@ -98,14 +98,11 @@ func (r *projectionRun[E, Tx]) consume(ctx context.Context, subscription *Subscr
 			}
 			isActive = true
 		}
-		if u.hasMore != nil && *u.hasMore {
+		if u.hasMore {
 			// The next batch is received and parsed while this one is applied.
 			subscription.ask()
 		}
-		events, position, err := saves.take(ctx, u)
-		if err != nil {
-			return err
-		}
+		events, position := saves.take(u)
 		if err := r.advance(ctx, events, *cmp.Or(position, &r.current.position)); err != nil {
 			return err
 		}

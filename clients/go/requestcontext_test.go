@@ -105,7 +105,7 @@ func TestARetryKeepsItsRequestContextAndFindsTheResultOfAnEarlierRequest(t *test
 		saves: {codes.Unavailable, refusal(v1.Reason_UNAUTHENTICATED), refusal(v1.Reason_IDEMPOTENCY_KEY_REUSED)},
 		"GetWriteResult": {
 			codes.Unavailable, &v1.GetWriteResultResponse{Written: written, FingerprintMatches: true},
-			&v1.GetWriteResultResponse{Written: written}, codes.Unimplemented,
+			&v1.GetWriteResultResponse{Written: written},
 		},
 	})
 	_, err := node.client(t, Options{}).Save(WithRequestContext(t.Context(), RequestContext{User: "anna"}), "b", paid)
@@ -113,22 +113,20 @@ func TestARetryKeepsItsRequestContextAndFindsTheResultOfAnEarlierRequest(t *test
 	testkit.Equal(t, first.Fingerprint, "context:ee391ab23ee4e742640442010613ffdd5c5297aad6d3600b0b26e4060ee66008")
 	again := testkit.Must(unknown.Retry(WithRequestContext(t.Context(), RequestContext{User: "bob"})))
 	testkit.Equal(t, []bool{again.AlreadyApplied, proto.Equal(node.lastSave(), first)}, []bool{true, true})
-	for range 2 {
-		testkit.Equal(t, ReasonOf(testkit.ErrorOf(unknown.Retry(t.Context()))), v1.Reason_IDEMPOTENCY_KEY_REUSED)
-	}
+	testkit.Equal(t, ReasonOf(testkit.ErrorOf(unknown.Retry(t.Context()))), v1.Reason_IDEMPOTENCY_KEY_REUSED)
 }
 
-func TestATimeIsFoundAfterAnEmptyPageAndAnOlderNodeGivesNoLaterState(t *testing.T) {
+func TestATimeIsFoundAfterAnEmptyPage(t *testing.T) {
 	t.Parallel()
 	node := newMockNode(t, script{
 		"GetEvents": {
 			&v1.GetEventsResponse{HasMore: true, NextPosition: Position{1, 5}.Proto()},
 			&v1.GetEventsResponse{Events: []*v1.Event{{Position: Position{1, 2}.Proto()}}},
 		},
-		"GetLatestByCriteria": {&v1.GetLatestByCriteriaResponse{ContextPosition: Position{1, 3}.Proto()}},
+		"GetLatestByCriteria": {&v1.GetLatestByCriteriaResponse{ContextPosition: Position{1, 2}.Proto()}},
 	})
-	model := Model[int]{facts: Latest(EventType("Paid")).facts()}
-	testkit.ErrorSays(t, testkit.ErrorOf(model.StateAsOfTime(t.Context(), node.client(t, Options{}), "b", time.Now())), "upgrade")
-	testkit.Equal(t, node.last("GetEvents").message.(*v1.GetEventsRequest).FromPosition.PreparePosition, 5)
+	model := Select(transfer{}).Latest()
+	testkit.Must(model.StateAsOfTime(t.Context(), node.client(t, Options{}), "b", time.Now()))
+	testkit.Equal(t, node.requests("GetEvents")[1].message.(*v1.GetEventsRequest).FromPosition.PreparePosition, 5)
 	testkit.Equal(t, node.last("GetLatestByCriteria").message.(*v1.GetLatestByCriteriaRequest).UntilPosition.PreparePosition, 2)
 }

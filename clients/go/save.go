@@ -9,8 +9,6 @@ import (
 	"time"
 	"uuid"
 
-	"google.golang.org/grpc/codes"
-
 	v1 "tidemark/v1"
 )
 
@@ -178,8 +176,7 @@ func (c *Client) attemptSave(ctx context.Context, n *node, save *preparedSave) (
 func (n *node) firstResult(ctx context.Context, save *preparedSave, refusal error) (*v1.WriteResult, error) {
 	request := &v1.GetWriteResultRequest{Boundary: save.boundary, IdempotencyKey: save.key, Fingerprint: save.fingerprint}
 	var response v1.GetWriteResultResponse
-	err := n.unary(ctx, call{method: v1.EventStore_GetWriteResult_FullMethodName, bond: &save.bond}, request, &response)
-	if f, ok := asFailure(err); err != nil && (!ok || f.err.Code != codes.Unimplemented) {
+	if err := n.unary(ctx, call{method: v1.EventStore_GetWriteResult_FullMethodName, bond: &save.bond}, request, &response); err != nil {
 		return nil, err
 	}
 	if !response.FingerprintMatches || response.Written == nil {

@@ -108,18 +108,14 @@ func (s *session) takeRequests() (requests []*v1.ConsumeRequest) {
 		requests = append(requests, &v1.ConsumeRequest{Item: &v1.ConsumeRequest_Credit{Credit: uint32(s.unsentCredit)}})
 	}
 	for _, batch := range s.queued {
-		requests = append(requests, &v1.ConsumeRequest{Item: &v1.ConsumeRequest_Settle{Settle: s.settleRequest(batch)}})
+		requests = append(requests, &v1.ConsumeRequest{Item: &v1.ConsumeRequest_Settle{Settle: batch.request()}})
 	}
 	s.unsentCredit, s.queued = 0, nil
 	return requests
 }
 
-func (s *session) settleRequest(batch *settleBatch) *v1.SettleRequest {
+func (batch *settleBatch) request() *v1.SettleRequest {
 	request, v := &v1.SettleRequest{RequestId: batch.id, Deliveries: batch.deliveries}, batch.verdict
-	// A node that names no incarnation does not know release.
-	if v.kind == release && s.group.Incarnation == 0 {
-		v = verdict{kind: nack, reason: "the worker ended before the event was handled", hasDelay: true}
-	}
 	switch v.kind {
 	case ack:
 		request.Verdict = &v1.SettleRequest_Ack{Ack: &v1.Ack{}}

@@ -94,7 +94,7 @@ func (c *Client) readOnStream(ctx context.Context, b *bond, read *v1.GetEventsSt
 		return err
 	})
 	if refusal, ok := err.(*APIError); ok && !isAboutCaller(refusal.Reason) {
-		// An older node or a proxy may refuse only the stream.
+		// A proxy may refuse only the stream.
 		return nil, nil
 	} else if err != nil {
 		return nil, err
