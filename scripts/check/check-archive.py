@@ -51,6 +51,7 @@ DRILLS = {
     "old-damage": repairs.old_damage,
     "forced": successors.forced,
     "upgrade": repairs.upgrade,
+    "level": promotions.level,
     "killed": interruptions.killed,
     "fixture": fixture.check,
     "addressing": addressing.addressing,
@@ -76,12 +77,12 @@ def main() -> None:
         signal.signal(signal.SIGHUP, lambda *_: None)
     listed = "\n".join(f"{name:10} {drill.__doc__}" for name, drill in DRILLS.items())
     parser = argparse.ArgumentParser(description=__doc__, epilog=listed, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("tidemark", type=Path, help="a binary with both engines and S3")
+    parser.add_argument("tidemark", type=Path, help="a binary with both engines, S3 and seeded faults")
     parser.add_argument("--only", nargs="+", choices=DRILLS, default=list(DRILLS), metavar="DRILL")
     parser.add_argument("--skip", action="append", choices=DRILLS, default=[], metavar="DRILL")
     parser.add_argument("--engine", choices=["rocksdb", "sqlite"], default="rocksdb", help="of the primary site")
     parser.add_argument("--full", action="store_true", help="more faults and load, the default leases, and time limits")
-    parser.add_argument("--previous", type=Path, metavar="BINARY", help="an earlier build, which `upgrade` needs")
+    parser.add_argument("--previous", type=Path, metavar="BINARY", help="a build of feature level 32 or later, for `upgrade`")
     parser.add_argument("--jobs", type=int, default=1, help="drills that run at once")
     parser.add_argument("--write-fixture", type=Path, metavar="DIR", help="only writes a new fixture")
     options = parser.parse_args()

@@ -11,6 +11,8 @@ from .load import Load
 from .sites import Drill, Position, Site, absent, until
 
 FIRST_APPEND_SECONDS_MAX = 10
+TEST_LEVEL = 33
+"""The feature level that a build with seeded faults claims on request."""
 
 
 def promotion(drill: Drill) -> None:
@@ -90,19 +92,29 @@ def check_repeated_promotion(site: Site) -> None:
     assert site.stored_status()["timeline"] == 2
 
 
+def level(drill: Drill) -> None:
+    """A standby that is held below the feature level of its archive names that level. It needs seeded faults."""
+    primary = drill.site("primary")
+    held = drill.site("held", 1, {"cluster.feature_level": TEST_LEVEL - 1})
+    for site in (primary, held):
+        site.program.variables["TIDEMARK_TEST_FEATURE_LEVEL"] = str(TEST_LEVEL)
+    claimed = primary.start().info()["members"][0]["featureLevel"]
+    assert claimed == TEST_LEVEL, f"the binary claims level {claimed}: build it with the feature seeded-faults"
+    until("the level rises", lambda: primary.info()["featureLevel"] == TEST_LEVEL)
+    primary.start_archive()
+    held.launch("--standby")
+    until(
+        "the standby names the level",
+        lambda: f"level {TEST_LEVEL}" in held.log() and held.metrics("standby_failing") == [1],
+    )
+    assert held.probe("/readyz") == {503} and held.probe("/livez") == {200}
+
+
 def rivals(drill: Drill) -> None:
-    """One of two promotions wins. A superseded node serves only if told to, and an old standby names the level."""
+    """One of two promotions wins. A superseded node serves only if told to."""
     primary = drill.primary(1, {"archive.superseded": "serve"})
     primary.start_archive()
     until("the status warns of the setting", lambda: "would go on serving" in primary.run("archive", "status"))
-    level = primary.info()["featureLevel"]
-    with drill.site("old", 1, {"cluster.feature_level": level - 1}) as old:
-        old.launch("--standby")
-        until(
-            "the standby names the level",
-            lambda: f"level {level}" in old.log() and old.metrics("standby_failing") == [1],
-        )
-        assert old.probe("/readyz") == {503} and old.probe("/livez") == {200}
 
     sites, load = [drill.standby(name) for name in ("east", "west")], Load(primary)
     # Once the winner has written a base, a second promotion is valid.

@@ -118,7 +118,7 @@ def salvage(drill: Drill) -> None:
     # All is due before the node starts, so it must hold back from its first moment on.
     until("the last deadline is due", lambda: time.time() > due)
     old.launch("--archive-superseded=serve")
-    until("the old site knows its fate", lambda: "superseded" in old.attempt("archive", "status").stdout)
+    until("the old site knows its fate", lambda: "ARCHIVE_STATE_SUPERSEDED" in old.call("Cluster/GetClusterInfo", {})[1])
     time.sleep(PASS_SECONDS)
     assert "pending" not in happened(old)
     assert happened(old, "clicks") == ["outdated"]
