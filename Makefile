@@ -146,7 +146,9 @@ packages: $(if $(filter no,$(PGO)),release) ## Writes the archive, .deb, image, 
 	$(if $(filter no,$(PGO)),,scripts/with-rocksdb.sh scripts/release/build-pgo.py $(program))
 	scripts/release/packages.sh $(program) $(target_dir)/packages
 
-release-check: ## Checks source compatibility, a rolling upgrade and all packages; needs root (PGO=no is quicker)
+compatibility: ## Runs the examples, tutorials and README programs of f54ab516 against today's clients and node (LANGUAGES="rust go")
+release-check: ## Checks compatibility, a rolling upgrade and all packages; needs root (PGO=no is quicker)
+compatibility release-check:
 	@scripts/test.sh $@
 
 check-tag: ## Checks that a tag names the version of the workspace (TAG=v0.1.0)
@@ -157,7 +159,7 @@ draft-release: ## Uploads the packages of all architectures to a draft release o
 
 upgrade: N ?= 1
 upgrade: ENGINES ?= sqlite rocksdb mixed
-upgrade: ## Upgrades from an older commit or tag and downgrades again, node by node, under load (FROM=8900afc N=1)
+upgrade: ## Upgrades from an older commit or tag and downgrades again, node by node, under load (FROM=f54ab516 N=1)
 	$(if $(FROM),,$(error name the older program: make upgrade FROM=COMMIT))
 	$(call build,debug,rocksdb)
 	program=$$(scripts/setup/program-of.sh $(FROM)) && \

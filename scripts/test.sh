@@ -2,7 +2,7 @@
 # Runs tiers of checks: `test.sh TIER…`, with the names of their make targets. docs/internals/testing.md describes them. It changes no source
 # file, and ends at the first step that fails.
 #
-# AFTER_TEST=yes leaves out what `make test` and `make demo` have just run. `nightly` reads MINUTES, SEED and ONLY.
+# AFTER_TEST=yes leaves out what `make test` and `make demo` have just run. `nightly` reads MINUTES, SEED and ONLY, and `compatibility` LANGUAGES.
 # PORTABLE=yes makes `test` select the fallbacks for macOS on Linux.
 #
 # The tier `test` also runs on macOS, so it uses only bash 3.2 and the flags that BSD tools have. The other tiers need Linux.
@@ -23,7 +23,8 @@ first_tests=(--locked --workspace --test suite --test integration)
 [ "${PORTABLE:-}" != yes ] || first_tests+=(--features portable)
 # Most tests of nodes wait half of their time.
 threads=$((2 * $(getconf _NPROCESSORS_ONLN)))
-baselines=(8900afc 2d6b887 588dd32 9813c1de)
+# The oldest release whose programs must run, and whose clusters can be upgraded node by node.
+baseline=f54ab516
 # Flags from outside would replace those of .cargo/config.toml and compile everything anew.
 unset RUSTFLAGS RUSTDOCFLAGS
 export CARGO_TERM_PROGRESS_WHEN=never PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1} PATH=$PATH:/usr/sbin
@@ -536,30 +537,38 @@ installation() {
     (cd "$built" && cargo install --locked --root . --target-dir "$builds" --git "file://$clone" tidemark-node && bin/tidemark demo)
 }
 
-securing() { scripts/check/check-securing.py "$(scripts/setup/program-of.sh "${baselines[0]}")" "$target/debug/tidemark"; }
-# The binary of the packages, because the installed one lacks RocksDB. The other one is the last before compressed tables.
+securing() { scripts/check/check-securing.py "$(scripts/setup/program-of.sh "$baseline")" "$target/debug/tidemark"; }
+old_archive() { scripts/check/check-archive.py "$built/tidemark" --only upgrade --previous "$(scripts/setup/program-of.sh "$baseline")"; }
+# The binary of the packages, because the installed one lacks RocksDB.
 upkeep() {
     local program=$target/release/tidemark
     [ "${PGO:-}" = no ] || program+=-pgo
-    # The last baseline that cannot read compressed tables.
-    scripts/check/check-upkeep.py "$program" "$(scripts/setup/program-of.sh 588dd32)"
+    scripts/check/check-upkeep.py "$program"
 }
 imports() { scripts/check/check-imports.py --engine sqlite "$built/bin/tidemark"; }
 
+tier_compatibility() {
+    local chosen group
+    read -ra chosen <<<"${LANGUAGES:-rust python typescript go java}"
+    install_nats
+    for group in http clients postgres; do scripts/system-packages.sh "$group"; done
+    build
+    step "the programs of $baseline still run" \
+        scripts/check/check-compatibility.py "$built/tidemark" "$baseline" "${chosen[@]}" --cargo "${everything[@]}"
+}
+
 tier_release-check() {
-    local baseline
     scripts/system-packages.sh base
-    for baseline in "${baselines[@]}"; do
-        step "source compatibility with $baseline" scripts/check/check-compatibility.sh "$baseline"
-        step "rolling upgrade from $baseline" make upgrade FROM="$baseline"
-    done
+    step "rolling upgrade from $baseline" make upgrade FROM="$baseline"
     # The tier `test` builds SQLite without RocksDB.
     step "RocksDB alone" one_engine rocksdb
     step "tests compile with SQLite alone" one_engine sqlite --all-targets
     step "tests compile with RocksDB alone" one_engine rocksdb --all-targets
     step "cargo install gives a binary that runs the demo" installation
     step "an update under Kubernetes keeps the quorum" scripts/check/check-rollout.py "$built/bin/tidemark"
-    step "a running cluster of ${baselines[0]} is secured under load" securing
+    step "a running cluster of $baseline is secured under load" securing
+    LANGUAGES='' tier_compatibility
+    step "an archive of $baseline is repaired" old_archive
     build_for_packages
     check_packages
     step "packages" make packages
@@ -576,7 +585,7 @@ tier_release-check() {
 
 for tier in "${@:-}"; do
     declare -F "tier_$tier" >/dev/null ||
-        { echo "usage: scripts/test.sh test | lint | test-rust | test-faults | test-clients | nightly | release-check ..." >&2; exit 2; }
+        { echo "usage: scripts/test.sh test | lint | test-rust | test-faults | test-clients | nightly | compatibility | release-check ..." >&2; exit 2; }
 done
 for tier in "$@"; do
     if [ "$tier" = lint ] && $lints_beside; then start_linting; else "tier_$tier"; fi

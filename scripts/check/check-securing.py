@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Secures three running nodes of an older build by the six steps of docs/operations/security.md, while 20 clients save.
 
-    scripts/check/check-securing.py "$(scripts/setup/program-of.sh 9cced28)" target/release/tidemark
+    scripts/check/check-securing.py "$(scripts/setup/program-of.sh f54ab516)" target/release/tidemark
 
 Ten clients get a token in step 4. No save may fail before step 5, and after it only those of the other ten.
 """
 
 import argparse
+import json
 import sys
 import tempfile
 import threading
@@ -14,12 +15,15 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 
 from local_nodes import Nodes, Program, stop, wait_until
 
 CLIENTS = 20
+BASELINE_LEVEL = 32
+"""A cluster can be upgraded node by node from this feature level on."""
 CA = "certificates/ca.pem"
 OWN = "certificates/127.0.0.1"
 PEER_TLS = [f"--peer-tls-ca={CA}", f"--peer-tls-certificate={OWN}.pem", f"--peer-tls-key={OWN}.key"]
@@ -45,13 +49,14 @@ class Securing(Nodes):
         self.step = 0
         self.tokens_given, self.ended = threading.Event(), threading.Event()
 
+    def status(self) -> Any:
+        return json.loads(self.operator.run("cluster", "status", "--json").stdout or "{}")
+
     def restart_in_turn(self, *flags: str) -> None:
         for number in self.nodes:
             stop([self.nodes[number]])
             self.start_node(number, *flags, build=self.new)
-            wait_until(
-                "all nodes are up to date", lambda: "up to date" in self.operator.run("cluster", "status").stdout
-            )
+            wait_until("all nodes are up to date", lambda: self.status().get("health") == "good")
             time.sleep(1)
 
     def client(self, number: int) -> list[Save]:
@@ -101,6 +106,7 @@ class Securing(Nodes):
         """All saves, and the number of stored events."""
         for number in (1, 2, 3):
             self.start_node(number, "--insecure", build=self.old)
+        wait_until("the nodes agree on their level", lambda: self.status().get("feature_level", 0) >= BASELINE_LEVEL)
         self.operator.output("boundary", "create", "orders")
         with ThreadPoolExecutor(CLIENTS) as threads:
             clients = [threads.submit(self.client, number) for number in range(CLIENTS)]
@@ -114,7 +120,7 @@ class Securing(Nodes):
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("old", type=Path, help="an older build with the same default engine")
+    parser.add_argument("old", type=Path, help="an older build of feature level 32 or later, with the same default engine")
     parser.add_argument("new", type=Path)
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks the upkeep of a large RocksDB store at a small scale: scrubs, bases, snapshots, compression and erasures.
 
-    scripts/check/check-upkeep.py target/release/tidemark "$(scripts/setup/program-of.sh 588dd32)"
+    scripts/check/check-upkeep.py target/release/tidemark
 
 The part `scrub` needs root for a small disk, and compiles RocksDB's sst_dump from the prebuilt library.
 """
@@ -21,7 +21,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
 
-from local_nodes import Program, wait_until
+from local_nodes import wait_until
 from member_files import files_with, properties
 from shop import ARCHIVE, BOUNDARY, SCALED, SHORT_LOG, Shop, settle
 
@@ -171,14 +171,7 @@ def has_grown(directory: Path, to: int) -> bool:
 
 
 def compression(shop: Shop, options: argparse.Namespace) -> None:
-    previous, own_flags = Program(options.previous, shop.directory), shop.flags
-    shop.flags = [flag for flag in own_flags if flag not in SCALED]
-    shop.start(1, build=previous)
-    shop.wait_until_serving()
-    wait_until("the level is agreed", lambda: shop.ask("cluster", "status")["feature_level"] == shop.member(1)["feature_level"])
-    level = shop.member(1)["feature_level"]
-    shop.stop(1)
-    shop.open(*SCALED, f"--feature-level={level}")
+    shop.open("--storage-compress-above-bytes=1TiB")
     if options.flights:
         shop.program.output("index", "drop", BOUNDARY, "by_customer")
         for field in "flightId", "tailnum":
@@ -189,27 +182,16 @@ def compression(shop: Shop, options: argparse.Namespace) -> None:
     settle()
     shop.program.output("cluster", "scrub", "--wait")
     before = size(shop.directory / "n1/kv") / shop.events()
-    shop.start(2, build=previous)
-    shop.wait_until_caught_up(2)
-    assert "received a snapshot rows=" in shop.log(2) and shop.ask("cluster", "verify")["equal"]
-    shop.program.output("cluster", "remove", "2")
-    shop.kill(2)
     shop.stop(1)
     assert "compressed with zstd" not in shop.log(1)
-    shop.start(1, build=previous)
-    shop.wait_until_serving()
-    assert shop.ask("cluster", "verify")["equal"]
-    shop.stop(1)
 
-    shop.flags = own_flags
     # Each memtable becomes a file with its own dictionary. This size gives compressed files of about 1 MiB.
     shop.start(1, "--storage-memtable-bytes=4MiB")
     shop.wait_until_serving()
-    wait_until("the level rises", lambda: shop.ask("cluster", "status")["feature_level"] > level)
     shop.program.output("cluster", "scrub", "--full", "--wait")
     shop.program.output("cluster", "scrub", "--wait")
     after = sum(path.stat().st_size for path in shop.tables(1).values()) / shop.events()
-    print(f"the previous release got rows and opened the data; then {before:.0f} bytes per event became {after:.0f}")
+    print(f"zstd has reduced {before:.0f} bytes per event to {after:.0f}")
     assert after < (85 if options.flights else 0.65 * before)
 
 
@@ -240,7 +222,6 @@ PARTS: dict[str, Callable[[Shop, argparse.Namespace], None]] = {
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("tidemark", type=Path)
-    parser.add_argument("previous", type=Path, help="a build below feature level 29")
     parser.add_argument("--only", nargs="+", choices=PARTS, default=list(PARTS))
     parser.add_argument("--orders", type=int, default=300_000)
     parser.add_argument("--flights", type=Path, help="the flights of 2013 as events, instead of orders, for the compression")

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds `tidemark` from another commit or tag, with both engines, and prints its path: `program-of.sh 50a98eb`. The
+# Builds `tidemark` from another commit or tag, with both engines, and prints its path: `program-of.sh f54ab516`. The
 # binary is built once per machine and kept beside the RocksDB library that it links. With `--release` it is the optimised
 # build of that commit's `make release`, for comparisons of speed.
 set -euo pipefail

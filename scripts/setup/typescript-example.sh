@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds examples/typescript outside the working copy, and prints the path of its program; nothing where Node.js is not installed.
-# With the same tools it lints and type-checks the example and the console's script.
+# With the same tools it lints and type-checks the example and the console's script, unless it gets --without-lints.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -19,9 +19,11 @@ cd "$copy/examples/typescript"
         cp package-lock.json node_modules/.installed
     fi
     npm run --silent build
-    tools=$PWD/node_modules/.bin
-    cd "$copy"
-    "$tools/biome" ci --colors=off --error-on-warnings examples/typescript/src/*.ts console/assets/console.js node/tests/extended/console/inspect.js
-    "$tools/tsc" --allowJs --checkJs --noEmit --strict --target es2022 --lib es2022,dom console/assets/console.js
+    if [ "${1:-}" != --without-lints ]; then
+        tools=$PWD/node_modules/.bin
+        cd "$copy"
+        "$tools/biome" ci --colors=off --error-on-warnings examples/typescript/src/*.ts console/assets/console.js node/tests/extended/console/inspect.js
+        "$tools/tsc" --allowJs --checkJs --noEmit --strict --target es2022 --lib es2022,dom console/assets/console.js
+    fi
 } >&2
 echo "$copy/examples/typescript/dist/payments.js"
