@@ -90,7 +90,7 @@ archive: ## Loses sites and buckets, restores, erases and promotes standbys; nee
 	@scripts/system-packages.sh http
 	@scripts/system-packages.sh clients
 	clients/python/tasks build
-	scripts/with-rocksdb.sh cargo build --locked $(targets_program) --features full
+	scripts/with-rocksdb.sh cargo build --locked $(targets_program) --features full,seeded-faults
 	scripts/check/check-archive.py $(target_dir)/debug/tidemark --full --engine $(engine) $(ARGS)
 
 lost-volumes: ## Takes the volume of one node five times under load, without an operator

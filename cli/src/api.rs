@@ -65,8 +65,5 @@ impl Api for Client {
 
 /// Whether the same request may succeed later. The client has already retried it until its own timeout.
 pub fn is_unavailable_or_unknown(error: &Error) -> bool {
-    match error {
-        Error::OutcomeUnknown { .. } | Error::Unavailable { .. } => true,
-        Error::Api(_) | Error::InvalidAddress { .. } | Error::NoAddress => false,
-    }
+    matches!(error, Error::OutcomeUnknown { .. } | Error::Unavailable { .. })
 }

@@ -98,7 +98,7 @@ type Stop = watch::Sender<Option<CliError>>;
 /// There is no such group, the server refuses it, or cannot be reached.
 pub async fn run(client: &Client, args: ConsumeArgs, output: Output) -> Result<(), CliError> {
     let limit = args.limit.unwrap_or(u64::MAX);
-    let webhook = Webhook::new(args.webhook, &args.boundary, client)?.map(Box::new).map(Handler::Webhook);
+    let webhook = Webhook::new(args.webhook, &args.boundary)?.map(Box::new).map(Handler::Webhook);
     let Some(handler) = args.exec.map(Handler::Command).or(webhook).map(Arc::new) else {
         let credit = u32::try_from(limit).unwrap_or(u32::MAX).min(PRINTED_AHEAD);
         let group = Name::new(&args.boundary, &args.group);

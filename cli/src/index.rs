@@ -115,10 +115,7 @@ async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(),
         holds_events: args.hold_events,
         ..Default::default()
     };
-    let mut index = client.create_index(args.boundary.as_str(), definition.clone()).await?;
-    if let Some(lack) = lack_of_held_events(&definition, &index) {
-        return Err(CliError::CheckFailed("--hold-events had no effect").advise(lack));
-    }
+    let mut index = client.create_index(args.boundary.as_str(), definition).await?;
     if args.wait {
         let bar = output::progress(Some(100), "percent");
         while index.state() != IndexState::Ready {
@@ -129,18 +126,6 @@ async fn create(client: &Client, args: CreateArgs, output: Output) -> Result<(),
         bar.finish_and_clear();
     }
     print(&index, output)
-}
-
-/// Says what to do if the index that was `created` does not hold its events, as it was `wanted` to. An older node ignores that field.
-pub(crate) fn lack_of_held_events(wanted: &IndexDefinition, created: &Index) -> Option<String> {
-    let holds_events = created.definition.as_ref().is_some_and(|definition| definition.holds_events);
-    (wanted.holds_events && !holds_events).then(|| {
-        format!(
-            "the index {} was created, but does not hold its events, because a member is too old for that. Upgrade all \
-             members, drop the index, and create it again with --hold-events",
-            wanted.name
-        )
-    })
 }
 
 async fn list(client: &Client, boundary: String, all: bool, output: Output) -> Result<(), CliError> {

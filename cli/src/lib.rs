@@ -431,7 +431,6 @@ mod tests {
         for (typed, meant) in [
             ("read orders --limit 3", "read -b orders --limit 3"),
             ("--json read --query a=1 --descending read", "--json read --query a=1 --descending -b read"),
-            ("append --source s orders -", "append --key s -b orders -"),
             ("append file -b orders", "append -b orders file"),
             ("put orders T a=1", "put -b orders T a=1"),
             ("group --url a:1 show orders g", "group --url a:1 show -b orders g"),
@@ -504,7 +503,7 @@ mod tests {
             "boundary show flights",
             "boundary delete flights --confirm flights --wait 0",
             "boundary retry flights",
-            "append --boundary flights - --batch 10 --rate 5 --source feed",
+            "append --boundary flights - --batch 10 --rate 5 --key feed",
             "read --boundary flights --from 1/2 --limit 3 --descending --format table",
             "read --boundary flights --query a=1 --latest",
             "read --boundary flights --query a=1 --context",

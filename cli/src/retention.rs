@@ -181,13 +181,13 @@ pub(crate) fn preview_json(preview: &RetentionPreview) -> Value {
     })
 }
 
-/// The holds of a boundary that removes events, if the caller may see them and the node knows the call.
+/// The holds of a boundary that removes events, if the caller may see them.
 pub async fn holds(client: &Client, boundary: &Boundary) -> Result<Vec<Hold>, Error> {
     if retention::of(boundary).is_none() || boundary.state() != BoundaryState::Active {
         return Ok(Vec::new());
     }
     match client.list_holds(boundary::name(boundary)).await {
-        Err(Error::Api(ApiError::PermissionDenied { .. } | ApiError::Transport { .. })) => Ok(Vec::new()),
+        Err(Error::Api(ApiError::PermissionDenied { .. })) => Ok(Vec::new()),
         holds => holds,
     }
 }

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::{Arg, ArgMatches, Args, FromArgMatches};
 use tidemark_server::{
     config::{Config, ConfigError, Effective, KEYS, Key, Sources, reference},
-    node::{Node, StartError, StopReason, raise_descriptor_limit, start_runtime},
+    node::{Node, StartError, raise_descriptor_limit, start_runtime},
     telemetry::logging,
 };
 #[cfg(feature = "seeded-faults")]
@@ -245,9 +245,7 @@ async fn serve(
     });
     let fault = tokio::select! {
         Ok(Err(error)) = announced => return Err(error),
-        reason = node.stopped() => Some(match reason {
-            StopReason::Fault(why) | StopReason::Listener(why) => why,
-        }),
+        reason = node.stopped() => Some(reason.to_string()),
         () = &mut interrupted => None,
         () = &mut parent_gone => None,
     };

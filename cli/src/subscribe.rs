@@ -158,7 +158,7 @@ impl Printer {
                     self.left -= 1;
                 }
                 Received::CaughtUp { .. } if until_caught_up => return Ok(()),
-                Received::CaughtUp { .. } | Received::Heartbeat { .. } => {}
+                _ => {}
             }
             if self.commits {
                 self.uncommitted_since.get_or_insert_with(Instant::now);

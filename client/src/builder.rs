@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::options::{Options, variable};
+use crate::options::Options;
 use crate::spans::ContextSource;
 use crate::topology::Refreshed;
 
@@ -20,7 +20,6 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 #[must_use = "it connects nothing by itself"]
 pub struct ClientBuilder {
     options: Options,
-    cluster_identity: Option<ClusterIdentity>,
     trace_context: Option<ContextSource>,
     outlasts_timeout: bool,
 }
@@ -28,17 +27,15 @@ pub struct ClientBuilder {
 impl ClientBuilder {
     /// A client with these options.
     pub fn new(options: Options) -> Self {
-        Self { options, cluster_identity: None, trace_context: None, outlasts_timeout: false }
+        Self { options, trace_context: None, outlasts_timeout: false }
     }
 
-    /// [`Options::from_environment`], and the identity in `TIDEMARK_CLUSTER_IDENTITY`.
+    /// A client with [`Options::from_environment`].
     ///
     /// # Errors
     /// A variable is not valid.
     pub fn from_environment() -> Result<Self, Error> {
-        let identity =
-            variable("CLUSTER_IDENTITY").map(|value| value.to_string_lossy().parse()).transpose()?;
-        Ok(Self { cluster_identity: identity, ..Self::new(Options::of_variables()?) })
+        Options::from_environment().map(Self::new)
     }
 
     /// The options so far.
@@ -46,15 +43,16 @@ impl ClientBuilder {
         &self.options
     }
 
-    /// Replaces the options.
+    /// Replaces the options. The cluster's identity stays, unless `options` name another one.
     pub fn options(self, options: Options) -> Self {
-        Self { options, ..self }
+        let cluster_identity = options.cluster_identity.or(self.options.cluster_identity);
+        Self { options: Options { cluster_identity, ..options }, ..self }
     }
 
-    /// Talk to this cluster only. By default a client pins the cluster that its addresses lead to, and accepts another one there,
-    /// with a warning, once the first is gone.
-    pub fn cluster_identity(self, identity: ClusterIdentity) -> Self {
-        Self { cluster_identity: Some(identity), ..self }
+    /// Sets [`Options::cluster_identity`].
+    pub fn cluster_identity(mut self, identity: ClusterIdentity) -> Self {
+        self.options.cluster_identity = Some(identity);
+        self
     }
 
     /// Each save belongs to the span that `current` returns, unless its request has a `traceparent`. With the feature
@@ -73,7 +71,7 @@ impl ClientBuilder {
     /// As [`Client::connect`].
     ///
     /// # Errors
-    /// Also [`ApiError::other_cluster`](crate::ApiError::other_cluster) if all addresses lead to another cluster than the given one.
+    /// Also [`ApiError::OtherCluster`](crate::ApiError::OtherCluster) if all addresses lead to another cluster than the given one.
     pub async fn connect(self) -> Result<Client, Error> {
         let deadline = Instant::now() + self.options.request_timeout;
         let client = self.connect_lazy()?;
@@ -97,6 +95,6 @@ impl ClientBuilder {
     /// # Errors
     /// Bad options.
     pub fn connect_lazy(self) -> Result<Client, Error> {
-        Client::new(self.options, self.cluster_identity, self.trace_context, self.outlasts_timeout)
+        Client::new(self.options, self.trace_context, self.outlasts_timeout)
     }
 }

@@ -162,7 +162,7 @@ impl Target {
         Ok(EventStoreClient::new(direct).ping(request).await?.into_inner().payload == PROBE_MOVING)
     }
 
-    /// Asks which cluster the node belongs to. Nodes of earlier releases do not check that for each call.
+    /// Asks which cluster the node belongs to, before any call is sent to it.
     async fn identify(self: &Arc<Self>, pooled: &Pooled) -> Result<(), ApiError> {
         let mut authorization = None;
         let shown = &mut authorization;

@@ -77,14 +77,13 @@ impl Client {
 
     pub(crate) fn new(
         mut options: Options,
-        identity: Option<ClusterIdentity>,
         trace_context: Option<ContextSource>,
         outlasts_timeout: bool,
     ) -> Result<Self, Error> {
         if options.credentials.as_ref().is_some_and(Credentials::is_of_one_node) {
             options.discovery = Discovery::GivenOnly;
         }
-        let topology = Topology::new(options.clone(), identity)?;
+        let topology = Topology::new(options.clone(), options.cluster_identity)?;
         let _refresher =
             AbortOnDropHandle::new(tokio::spawn(Topology::keep_fresh(Arc::downgrade(&topology))));
         let in_flight = Semaphore::new(options.max_in_flight.clamp(1, Semaphore::MAX_PERMITS));

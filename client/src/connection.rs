@@ -16,7 +16,7 @@ use tidemark_proto::{Dialer, LINK_KEY};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::{ClientConfig, pki_types::ServerName};
+use tokio_rustls::rustls::{CertificateError, ClientConfig, Error as TlsError, pki_types::ServerName};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::StdError;
@@ -131,5 +131,22 @@ async fn connect(
     let socket = tcp.oneshot(origin).await?.into_inner();
     let Some((config, name)) = tls else { return Ok(Box::new(socket)) };
     let handshake = timeout(HANDSHAKE_TIMEOUT, TlsConnector::from(config).connect(name, socket));
-    Ok(Box::new(handshake.await.map_err(|_elapsed| "TLS handshake timeout")??))
+    Ok(Box::new(handshake.await.map_err(|_elapsed| "TLS handshake timeout")?.map_err(with_advice)?))
+}
+
+/// Says what to do if the encryption of the two sides does not fit.
+fn with_advice(error: std::io::Error) -> StdError {
+    let advice = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(TlsError::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+            "give the authority of the nodes' certificates (--ca)"
+        }
+        Some(TlsError::InvalidCertificate(
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
+        )) => "call the node by a name that its certificate has",
+        Some(TlsError::InvalidMessage(_)) => {
+            "the node does not encrypt: use http://, or start it with tls.certificate"
+        }
+        _ => return error.into(),
+    };
+    format!("{error}; {advice}").into()
 }

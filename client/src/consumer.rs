@@ -264,13 +264,9 @@ impl StreamTask {
 
     /// Only the first stream has a definition, so there is at most one warning.
     fn warn_of_difference(&self, started: &v1::ConsumeStarted) {
-        let v1::ConsumeOpen { boundary, group, change_query, .. } = &self.open;
-        let too_old = change_query
-            .then_some("the node is too old to change the query of a group: upgrade it, and start again");
-        if let Some(warning) = started.difference.as_deref().or(too_old).filter(|warning| !warning.is_empty())
-            && !self.inbox.was_started()
-        {
-            tracing::warn!(boundary, group, "{warning}");
+        let v1::ConsumeOpen { boundary, group, .. } = &self.open;
+        if !started.difference().is_empty() && !self.inbox.was_started() {
+            tracing::warn!(boundary, group, "{}", started.difference());
         }
     }
 

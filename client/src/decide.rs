@@ -62,6 +62,7 @@ pub struct Decided {
 
 /// Why a decision was not saved, or may not have been. `E` is the error of the deciding function.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[non_exhaustive]
 pub enum DecideError<E> {
     /// The decision refused; nothing was written.
     #[error("{0}")]
@@ -86,6 +87,19 @@ pub enum DecideError<E> {
     /// A read failed and nothing was written, or the save failed as described at [`Client::save`].
     #[error(transparent)]
     Client(#[from] Error),
+}
+
+impl<E> DecideError<E> {
+    /// Returns the refusal of the deciding function, or else this error with another type for refusals.
+    #[doc(hidden)]
+    pub fn into_refusal<F>(self) -> Result<E, DecideError<F>> {
+        match self {
+            Self::Refused(refusal) => Ok(refusal),
+            Self::Contended { attempts, last } => Err(DecideError::Contended { attempts, last }),
+            Self::TooManyEvents { events_max } => Err(DecideError::TooManyEvents { events_max }),
+            Self::Client(error) => Err(DecideError::Client(error)),
+        }
+    }
 }
 
 /// A decision about one boundary, ready to [`run`](Self::run). Made by [`Client::decide`].
@@ -348,7 +362,7 @@ impl Decide {
             consistency: as_fresh_as(view),
             fingerprint: self.fingerprint.clone().unwrap_or_default(),
         };
-        let found = self.client.look_up_key(request).await?;
+        let found = self.client.small_read(request).await?;
         if let Some(written) = found.written.as_ref().filter(|_| !found.fingerprint_matches)
             && self.client.had_other_facts(boundary, &written.write_id, &self.facts).await
         {

@@ -84,7 +84,7 @@ impl Delivery {
     }
 
     /// Returns an event that was not tried, without using up an attempt. The node also takes the consumer's credit away,
-    /// so use this only to stop. A node of an earlier release counts the attempt.
+    /// so use this only to stop.
     pub async fn release(&self) -> Result<Settled, SettleError> {
         self.settle(self.release_verdict()).await
     }

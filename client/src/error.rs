@@ -4,6 +4,7 @@ use tidemark_proto::ApiError;
 
 /// The error of one call. An immediate retry does not help: the client has already retried.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
     /// A node refused the request permanently. For a save: nothing was written.
     #[error(transparent)]

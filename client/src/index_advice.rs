@@ -41,7 +41,7 @@ impl Client {
         }
         let mut names = Vec::new();
         for (name, index) in missing {
-            // An older node does not use a partial index that is there.
+            // A plan passes over a partial index that exists if another one also has the matching events.
             let is_ready = |found: v1::Index| found.state() == v1::IndexState::Ready;
             if index.r#where.is_none() || !self.get_index(boundary, &name).await.is_ok_and(is_ready) {
                 self.create_index(boundary, index).await?;

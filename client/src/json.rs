@@ -12,8 +12,6 @@ use serde_json::value::{RawValue, to_raw_value};
 pub struct Written {
     /// Hash maps and hash sets are sorted.
     pub bytes: Vec<u8>,
-    /// What earlier clients wrote, if that differs.
-    pub unsorted: Option<Vec<u8>>,
     /// How many `Some` have another `Option` in them.
     pub nested_options: usize,
 }
@@ -23,12 +21,7 @@ pub struct Written {
 pub fn write(value: &(impl Serialize + ?Sized)) -> Result<Written, serde_json::Error> {
     let notes = Notes::default();
     let bytes = serde_json::to_vec(&Noted(value, &notes))?;
-    let unsorted = notes.has_sorted.get().then(|| serde_json::to_vec(value)).transpose()?;
-    Ok(Written {
-        unsorted: unsorted.filter(|other| *other != bytes),
-        bytes,
-        nested_options: notes.nested_options.get(),
-    })
+    Ok(Written { bytes, nested_options: notes.nested_options.get() })
 }
 
 /// serde does not say whether the order of a collection means anything, but the name of its type does.
@@ -39,14 +32,12 @@ fn is_hashed<T: ?Sized>() -> bool {
 
 #[derive(Default)]
 struct Notes {
-    has_sorted: Cell<bool>,
     nested_options: Cell<usize>,
 }
 
 impl Notes {
     /// The JSON of a value that is to be sorted.
     fn raw<E: ser::Error>(&self, value: &(impl Serialize + ?Sized)) -> Result<Box<RawValue>, E> {
-        self.has_sorted.set(true);
         to_raw_value(&Noted(value, self)).map_err(E::custom)
     }
 }
@@ -286,6 +277,6 @@ mod tests {
         let sorted = serde_json::to_vec(&data::<BTreeMap<_, _>, Vec<_>>()).unwrap();
         let hashed = data::<HashMap<_, _>, HashSet<_>>();
         let written = super::write(&hashed).unwrap();
-        assert_eq!((written.bytes, written.unsorted), (sorted, serde_json::to_vec(&hashed).ok()));
+        assert_eq!(written.bytes, sorted);
     }
 }

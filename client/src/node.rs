@@ -148,7 +148,7 @@ impl Node {
         let mut client = EventStoreClient::new(self.channel());
         let told = match attempt(deadline, |_timeout| client.get_server_info(GetServerInfoRequest {})).await {
             Ok(info) => info.limits.unwrap_or_default(),
-            Err(Failure::Refused(error)) if error.found_cluster().is_some() => {
+            Err(Failure::Refused(error)) if matches!(error, ApiError::OtherCluster { .. }) => {
                 return Err(Failure::Refused(error));
             }
             Err(Failure::Refused(_)) => return Ok(()),
@@ -208,9 +208,7 @@ where
 pub(crate) fn failure_of(status: &Status) -> Failure {
     let mut error = ApiError::from(status);
     // tonic's status for a message above the limit of its receiver.
-    if error.reason() == tidemark_proto::v1::Reason::Unspecified
-        && let ApiError::Transport { code: Code::OutOfRange, message } = &mut error
-    {
+    if let ApiError::Transport { code: Code::OutOfRange, message } = &mut error {
         message.push_str(
             "; to receive larger responses, raise `max_message_bytes` in the options of the client",
         );

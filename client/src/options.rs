@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidemark_proto::{ApiError, Dialer};
+use tidemark_proto::{ApiError, ClusterIdentity, Dialer};
 
 use crate::credentials::Credentials;
 use crate::error::Error;
@@ -44,6 +44,9 @@ pub struct Options {
     pub tls: Option<Tls>,
     /// What the client shows. They are sent in plain text to loopback only. Default: nothing.
     pub credentials: Option<Credentials>,
+    /// Talk to this cluster only. By default a client pins the cluster that its addresses lead to, and accepts another one there,
+    /// with a warning, once the first is gone.
+    pub cluster_identity: Option<ClusterIdentity>,
 }
 
 /// Files in PEM, which are read when the client is made, and again for new calls when they have changed.
@@ -79,6 +82,7 @@ impl Default for Options {
             max_message_bytes: 32 << 20,
             tls: None,
             credentials: None,
+            cluster_identity: None,
         }
     }
 }
@@ -95,21 +99,12 @@ impl Options {
     }
 
     /// The defaults with what the variables of the `tidemark` command say: `TIDEMARK_URL` (addresses with commas; default
-    /// `127.0.0.1:7400`), `TIDEMARK_CA`, `TIDEMARK_CLIENT_CERTIFICATE`, `TIDEMARK_CLIENT_KEY`, and `TIDEMARK_TOKEN` or else
-    /// `TIDEMARK_TOKEN_FILE`. An empty variable counts as none.
+    /// `127.0.0.1:7400`), `TIDEMARK_CA`, `TIDEMARK_CLIENT_CERTIFICATE`, `TIDEMARK_CLIENT_KEY`, `TIDEMARK_CLUSTER_IDENTITY`, and
+    /// `TIDEMARK_TOKEN` or else `TIDEMARK_TOKEN_FILE`. An empty variable counts as none.
     ///
     /// # Errors
-    /// A certificate without its key, or a key without its certificate. Also `TIDEMARK_CLUSTER_IDENTITY`, which options cannot
-    /// hold: [`ClientBuilder::from_environment`](crate::ClientBuilder::from_environment) reads all variables.
+    /// A certificate without its key, a key without its certificate, or an identity that is not valid.
     pub fn from_environment() -> Result<Self, Error> {
-        if variable("CLUSTER_IDENTITY").is_some() {
-            let why = "is set, but `Options` cannot hold it: connect with `ClientBuilder::from_environment`";
-            return Err(ApiError::invalid("TIDEMARK_CLUSTER_IDENTITY", why).into());
-        }
-        Self::of_variables()
-    }
-
-    pub(crate) fn of_variables() -> Result<Self, Error> {
         let text = |name| variable(name).map(|value| value.to_string_lossy().into_owned());
         let identity = match (variable("CLIENT_CERTIFICATE"), variable("CLIENT_KEY")) {
             (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
@@ -128,11 +123,12 @@ impl Options {
             credentials: text("TOKEN")
                 .map(Credentials::token)
                 .or_else(|| variable("TOKEN_FILE").map(Credentials::token_file)),
+            cluster_identity: text("CLUSTER_IDENTITY").map(|identity| identity.parse()).transpose()?,
             ..Self::new(text("URL").as_deref().unwrap_or("127.0.0.1:7400").split(',').map(str::trim))
         })
     }
 }
 
-pub(crate) fn variable(name: &str) -> Option<OsString> {
+fn variable(name: &str) -> Option<OsString> {
     var_os(format!("TIDEMARK_{name}")).filter(|value| !value.is_empty())
 }

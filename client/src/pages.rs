@@ -1,4 +1,4 @@
-//! Joins the pages of a list. A node of an older release ignores the fields for pages and sends everything at once.
+//! Joins the pages of a list.
 
 use tidemark_proto::v1;
 

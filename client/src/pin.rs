@@ -26,7 +26,9 @@ impl Pin {
     pub(crate) fn check(&self, reported: ClusterIdentity, is_configured: bool) -> Result<(), ApiError> {
         let mut pinned = self.0.write();
         match &*pinned {
-            Some((own, _)) if !own.matches(reported) => return Err(ApiError::other_cluster(reported)),
+            Some((own, _)) if !own.matches(reported) => {
+                return Err(ApiError::OtherCluster { found: reported });
+            }
             _ if is_configured => *pinned = Some(with_header(reported)),
             _ => {}
         }
@@ -36,7 +38,7 @@ impl Pin {
     /// The refusal of a call that began under `earlier`, if the client has moved since.
     pub(crate) fn check_continues(&self, earlier: &Self) -> Result<(), ApiError> {
         match (earlier.identity(), self.identity()) {
-            (Some(earlier), Some(own)) if !earlier.matches(own) => Err(ApiError::other_cluster(own)),
+            (Some(earlier), Some(own)) if !earlier.matches(own) => Err(ApiError::OtherCluster { found: own }),
             _ => Ok(()),
         }
     }

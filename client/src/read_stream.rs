@@ -98,12 +98,10 @@ impl ReadStream {
         let _place = self.places.try_acquire().ok()?;
         match self.stream.call(R::FIELD(request.encode_to_vec().into()), deadline, Duration::ZERO).await? {
             Ok(outcome) => Some(R::response_in(outcome)?.map_err(Failure::Refused)),
-            // An older node takes only pages.
-            Err(Failure::Refused(ApiError::InvalidRequest { field, .. })) if field == "read" => None,
             // The stream has the credentials of the moment at which it was opened.
             Err(Failure::Refused(ApiError::Unauthenticated { .. })) => None,
-            // A proxy may refuse a path that it does not know.
-            Err(Failure::Refused(ApiError::Transport { .. })) => None,
+            // A proxy may refuse a path that it does not know, and a stream may have been opened for another cluster.
+            Err(Failure::Refused(ApiError::Transport { .. } | ApiError::OtherCluster { .. })) => None,
             Err(Failure::NotSent(_) | Failure::Lost(_)) if Instant::now() < deadline => None,
             Err(failure) => Some(Err(failure)),
         }

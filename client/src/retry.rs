@@ -201,12 +201,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_is_not_tried_again_at_once() {
-        let full = ApiError::LimitExceeded {
-            limit: "queue_requests".to_owned(),
-            maximum: 1,
-            actual: 2,
-            kind: tidemark_proto::LimitKind::Queue,
-        };
+        let full = ApiError::full("queue_requests", 1, 2);
         let pause = attempts().next_pause(Failure::Refused(full));
         assert!(pause.is_ok_and(|pause| pause >= PAUSE_FIRST / 2));
     }
@@ -222,8 +217,7 @@ mod tests {
     #[test]
     fn full_disks_end_the_attempts_unless_one_may_have_been_written() {
         let limit = tidemark_proto::MIN_FREE_BYTES_LIMIT.to_owned();
-        let full =
-            ApiError::LimitExceeded { limit, maximum: 2, actual: 1, kind: tidemark_proto::LimitKind::Queue };
+        let full = ApiError::full(limit, 2, 1);
         assert_eq!(attempts().next_pause(Failure::Refused(full.clone())), Err(full.clone()));
         let mut attempts = attempts();
         attempts.next_pause(Failure::Lost(ApiError::Stopping)).expect("it is repeated");

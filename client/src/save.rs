@@ -9,7 +9,6 @@ use bytes::Bytes;
 use prost::Message;
 use tidemark_proto::{ApiError, v1};
 use tokio::time::Instant;
-use tonic::Code;
 use tracing::Span;
 
 pub use self::request_context::RequestContext;
@@ -126,14 +125,7 @@ impl Client {
         if let Some(refusal) = request.refusal {
             return Err(SaveError::Failed(Error::Api(*refusal)));
         }
-        let former = request.former();
-        match (self.send(request, None).await, former) {
-            // With a hasher that has no random seed, an earlier client wrote the same unsorted bytes in every process.
-            (Err(SaveError::Failed(Error::Api(ApiError::IdempotencyKeyReused))), Some(former)) => {
-                Box::pin(self.send(former, None)).await
-            }
-            (result, _) => result,
-        }
+        self.send(request, None).await
     }
 
     /// `sent_to` is the cluster that may have written the save already. No other one gets it.
@@ -219,19 +211,8 @@ impl Client {
             fingerprint: save.fingerprint.clone(),
             consistency: None,
         };
-        let found = self.look_up_key(request).await?;
+        let found = self.small_read(request).await?;
         found.written.filter(|_| found.fingerprint_matches).ok_or(ApiError::IdempotencyKeyReused.into())
-    }
-
-    pub(crate) async fn look_up_key(
-        &self,
-        request: v1::GetWriteResultRequest,
-    ) -> Result<v1::GetWriteResultResponse, Error> {
-        match self.small_read(request).await {
-            // A node of an earlier release. It still refuses a second save with the key.
-            Err(Error::Api(error)) if error.code() == Code::Unimplemented => Ok(Default::default()),
-            found => found,
-        }
     }
 }
 

@@ -38,6 +38,7 @@ const TAKE_TIMEOUT: Duration = Duration::from_secs(1);
 /// An item of a [`Subscription`].
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "nearly all of them are events, which a box would make slower")]
+#[non_exhaustive]
 pub enum Received {
     /// The next event.
     Event(v1::Event),
@@ -104,7 +105,7 @@ pub struct Subscription {
     /// A node has said that the subscription is there.
     /// The cluster and the epoch of the latest stream that has started.
     started: Option<(Arc<Pin>, u64)>,
-    /// Of the boundary, as the first node named it. Nodes of earlier releases name none.
+    /// Of the boundary, as the first node named it.
     incarnation: Option<AsciiMetadataValue>,
     /// The attempts since the stream failed; none while it works.
     attempts: Option<Attempts>,
@@ -258,7 +259,7 @@ impl Subscription {
         Ok(())
     }
 
-    /// Whether the save of the last event that has [arrived](Self::take_arrived) may go on. Nodes of earlier releases do not say.
+    /// Whether the save of the last event that has [arrived](Self::take_arrived) may go on. Nothing before the first event.
     pub fn has_more(&self) -> Option<bool> {
         self.has_more
     }
@@ -350,13 +351,12 @@ impl Subscription {
 
     /// Whether a restore has lost only what heartbeats have passed.
     fn has_lost_no_event(&self, failure: &Failure) -> bool {
-        let Failure::Refused(error) = failure else { return false };
-        let survived = error.as_history_lost().and_then(|lost| lost.last_position);
-        survived.is_some_and(|survived| order(&self.last_event) <= order(&survived))
+        let Failure::Refused(ApiError::HistoryLost { last_position, .. }) = failure else { return false };
+        order(&self.last_event) <= order(last_position)
             && self.received.is_some_and(|received| received != self.last_event)
     }
 
-    /// After a reconnect the name may stay busy until its lease expires: nodes of earlier releases do not hand it over.
+    /// After a reconnect the name may stay busy until its lease expires, for example in a restored cluster.
     fn while_it_was_there(&self, failure: Failure) -> Failure {
         match failure {
             Failure::Refused(error @ (ApiError::SubscriberBusy { .. } | ApiError::LeaseLost))

@@ -128,7 +128,7 @@ impl Topology {
     pub(crate) fn learn_from(&self, node: &Arc<Node>, failure: &Failure) {
         self.learn_of_credentials(failure.error());
         match failure {
-            _ if failure.error().found_cluster().is_some() => {
+            _ if matches!(failure.error(), ApiError::OtherCluster { .. }) => {
                 self.node_failed(node);
                 self.refresh_wanted.notify_one();
             }
@@ -151,33 +151,8 @@ impl Topology {
                     UnknownCause::LeadershipLost | UnknownCause::Deadline => self.look_for_leader(),
                     UnknownCause::Stopping => self.node_failed(node),
                 },
-                ApiError::Transport { .. }
-                | ApiError::InvalidRequest { .. }
-                | ApiError::IdempotencyKeyReused
-                | ApiError::ContextConflict { .. }
-                | ApiError::BoundaryUnknown { .. }
-                | ApiError::BoundaryProvisioning { .. }
-                | ApiError::BoundaryFailed { .. }
-                | ApiError::BoundaryExists { .. }
-                | ApiError::BoundaryHashCollision { .. }
-                | ApiError::LimitExceeded { .. }
-                | ApiError::DeadlineExceeded
-                | ApiError::NotSupported { .. }
-                | ApiError::Internal { .. }
-                | ApiError::NotFound { .. }
-                | ApiError::EventHappened { .. }
-                | ApiError::TrackingNotAdvanced { .. }
-                | ApiError::IndexExists { .. }
-                | ApiError::GroupExists { .. }
-                | ApiError::ScanBudgetExceeded { .. }
-                | ApiError::BoundaryInactive { .. }
-                | ApiError::Unauthenticated { .. }
-                | ApiError::PermissionDenied { .. }
-                | ApiError::LeaseLost
-                | ApiError::BoundaryDeleted { .. }
-                | ApiError::SubscriberBusy { .. }
-                | ApiError::MembersUnchanged { .. }
-                | ApiError::MemberOutdated { .. } => {}
+                // The other errors say nothing about the node.
+                _ => {}
             },
         }
     }
@@ -272,7 +247,7 @@ impl Topology {
                     node.is_stranger.store(false, Ordering::Relaxed);
                     infos.push((node.clone(), info));
                 }
-                Err(Failure::Refused(error)) if error.found_cluster().is_none() => {
+                Err(Failure::Refused(error)) if !matches!(error, ApiError::OtherCluster { .. }) => {
                     self.learn_of_credentials(&error);
                     (refused, is_unknown) = (true, is_unknown || error.is_about_caller());
                 }
@@ -285,7 +260,7 @@ impl Topology {
         if infos.is_empty() && !refused {
             return self.without_own_cluster(&view, &lost);
         }
-        for (node, error) in lost.iter().filter(|(_, error)| error.found_cluster().is_some()) {
+        for (node, error) in lost.iter().filter(|(_, error)| matches!(error, ApiError::OtherCluster { .. })) {
             if !infos.is_empty() && !node.is_stranger.swap(true, Ordering::Relaxed) {
                 tracing::warn!(address = node.address(), %error, "not using a node");
             }
@@ -301,7 +276,10 @@ impl Topology {
     /// No node of the pinned cluster has answered. Moves to another one if that has replaced it (ADR 029).
     fn without_own_cluster(&self, view: &View, lost: &[(&Arc<Node>, ApiError)]) -> Refreshed {
         let seeds = lost.iter().filter(|(node, _)| view.seeds.iter().any(|seed| Arc::ptr_eq(seed, node)));
-        let found = Vec::from_iter(seeds.filter_map(|(node, error)| Some((node, error.found_cluster()?))));
+        let found = Vec::from_iter(seeds.filter_map(|(node, error)| match error {
+            ApiError::OtherCluster { found } => Some((node, *found)),
+            _ => None,
+        }));
         let unreachable = Refreshed::Unreachable(no_node_answered(lost));
         // Members that have not applied the nonce yet report less.
         let Some(&(_, other)) = found.iter().max_by_key(|(_, identity)| identity.has_nonce()) else {
@@ -310,7 +288,7 @@ impl Topology {
         let are_all_found = found.len() == view.seeds.len();
         if self.is_strict {
             return if are_all_found {
-                Refreshed::OtherCluster(ApiError::other_cluster(other))
+                Refreshed::OtherCluster(ApiError::OtherCluster { found: other })
             } else {
                 unreachable
             };
@@ -460,7 +438,7 @@ mod tests {
         let topology = Topology::new(Options::new(["127.0.0.1:1"]), None).unwrap();
         let other: ClusterIdentity = "b".repeat(32).parse().unwrap();
         let pin_after_round_over = |view: &View| {
-            topology.without_own_cluster(view, &[(&view.seeds[0], ApiError::other_cluster(other))]);
+            topology.without_own_cluster(view, &[(&view.seeds[0], ApiError::OtherCluster { found: other })]);
             topology.preferred().pin().identity()
         };
         let early = topology.view.load_full();

@@ -14,8 +14,6 @@ pub const NOTHING: v1::Position = v1::Position { commit_position: -1, prepare_po
 #[derive(Debug, Clone)]
 pub struct EventToSave {
     message: v1::EventToSave,
-    /// The data as earlier clients wrote it, if that differs.
-    former_data: Option<Bytes>,
     check: Option<Check>,
 }
 
@@ -42,14 +40,7 @@ impl EventToSave {
     /// # Errors
     /// The value cannot be written as JSON, for example because it has a NaN.
     pub fn json(event_type: impl Into<String>, data: &impl Serialize) -> Result<Self, serde_json::Error> {
-        let written = crate::json::write(data)?;
-        Ok(Self::new(event_type, written.bytes).formerly(written.unsorted.map(Bytes::from)))
-    }
-
-    /// For encoders on top of this one: the data with which an earlier client may have made the same save.
-    #[doc(hidden)]
-    pub fn formerly(self, former_data: Option<Bytes>) -> Self {
-        Self { former_data, ..self }
+        Ok(Self::new(event_type, crate::json::write(data)?.bytes))
     }
 
     /// For encoders on top of this one: a check that waits for the save, because only then the metadata and the attributes are known.
@@ -154,7 +145,7 @@ impl EventToSave {
 
 impl From<v1::EventToSave> for EventToSave {
     fn from(message: v1::EventToSave) -> Self {
-        Self { message, former_data: None, check: None }
+        Self { message, check: None }
     }
 }
 
@@ -169,8 +160,6 @@ impl From<EventToSave> for v1::EventToSave {
 pub struct SaveRequest {
     pub(crate) message: v1::SaveEventsRequest,
     pub(crate) timeout: Option<Duration>,
-    /// By the index of the event.
-    former_data: Vec<(usize, Bytes)>,
     /// Why an event must not be saved.
     pub(crate) refusal: Option<Box<ApiError>>,
 }
@@ -193,7 +182,6 @@ impl SaveRequest {
             let field = format!("events[{}].data", self.message.events.len());
             self.refusal.get_or_insert_with(|| Box::new(ApiError::invalid(field, why)));
         }
-        self.former_data.extend(event.former_data.map(|data| (self.message.events.len(), data)));
         self.message.events.push(event.message);
         self
     }
@@ -201,18 +189,6 @@ impl SaveRequest {
     /// Adds events.
     pub fn events(self, events: impl IntoIterator<Item = EventToSave>) -> Self {
         events.into_iter().fold(self, Self::event)
-    }
-
-    /// The request as an earlier client has sent it, if that differs and the key is the caller's.
-    pub(crate) fn former(&self) -> Option<Self> {
-        if self.former_data.is_empty() || self.message.idempotency_key.is_empty() {
-            return None;
-        }
-        let mut former = self.clone();
-        for (index, data) in former.former_data.drain(..) {
-            former.message.events[index].data = data;
-        }
-        Some(former)
     }
 
     /// The save is accepted only if the latest match of the query is at the position ([`NOTHING`]: no event matches).
@@ -253,7 +229,7 @@ impl SaveRequest {
 
 impl From<v1::SaveEventsRequest> for SaveRequest {
     fn from(message: v1::SaveEventsRequest) -> Self {
-        Self { message, timeout: None, former_data: Vec::new(), refusal: None }
+        Self { message, timeout: None, refusal: None }
     }
 }
 

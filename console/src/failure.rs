@@ -1,7 +1,7 @@
 //! Shows an error with the next step: in the place of a part, or as a page of its own.
 
 use axum::http::{Method, StatusCode};
-use maud::{Markup, html};
+use maud::{Html, html};
 use tidemark_proto::{ApiError, Retry};
 use tonic::Code;
 
@@ -18,11 +18,11 @@ use crate::{
 const SECRETS: [&str; 2] = ["password", "token"];
 
 /// A part of a page, or what kept it from being there.
-pub(crate) fn part<T>(visit: &Visit, answer: Result<T, ApiError>, show: impl FnOnce(T) -> Markup) -> Markup {
+pub(crate) fn part<T>(visit: &Visit, answer: Result<T, ApiError>, show: impl FnOnce(T) -> Html) -> Html {
     answer.map_or_else(|error| notice(visit, &error), show)
 }
 
-pub(crate) fn notice(visit: &Visit, error: &ApiError) -> Markup {
+pub(crate) fn notice(visit: &Visit, error: &ApiError) -> Html {
     html! {
         div.notice.bad role="alert" {
             p { strong { (sentence(visit, error)) } }
@@ -103,7 +103,7 @@ fn sentence(visit: &Visit, error: &ApiError) -> String {
     characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).chain(['.']).collect()
 }
 
-fn advice(visit: &Visit, error: &ApiError) -> Option<Markup> {
+fn advice(visit: &Visit, error: &ApiError) -> Option<Html> {
     let settings = |name| html! { a href=(links::tab(name, "settings")) { "Its settings" } " say more." };
     Some(match error {
         _ if is_unknown(visit, error) => html! { "Ask again to find out. An append is written only once." },

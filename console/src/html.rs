@@ -2,16 +2,17 @@
 //!
 //! `maud` escapes `<`, `>` and `"` in text and in values, so each of them here is markup.
 
-use maud::Markup;
+use maud::Html;
 use tidemark_proto::text::invisible;
 
 /// What the names of attributes with an address end with.
 const LINKS: [&str; 5] = ["href", "src", "action", "data-live", "data-copy"];
 
 /// Makes direction overrides visible, except in what a form sends back, and puts `prefix` before each link.
-pub(crate) fn finish(markup: Markup, prefix: &str) -> String {
-    let mut html = String::with_capacity(markup.0.len());
-    for piece in markup.0.split_inclusive('>') {
+pub(crate) fn finish(markup: Html, prefix: &str) -> String {
+    let markup = markup.into_string();
+    let mut html = String::with_capacity(markup.len());
+    for piece in markup.split_inclusive('>') {
         let (text, tag) = piece.split_at(piece.find('<').unwrap_or(piece.len()));
         html += &if tag == "</textarea>" { text.into() } else { invisible::escaped(text) };
         html += tag;

@@ -199,7 +199,7 @@ impl Console {
             return handler(visit).await;
         }
         let _place = self.pages.acquire().await;
-        // Earlier releases do not know the call.
+        // The page is shown even if this call fails.
         let state = visit.call(v1::GetNodeStateRequest::default()).await;
         visit.node = state.unwrap_or_default();
         handler(visit).await
@@ -214,12 +214,12 @@ async fn admit(visit: &mut Visit) -> Result<Option<Answer>, ApiError> {
         if let Some(refusal) = refusal(AccessMode::Open, visit) {
             return Ok(Some(refusal));
         }
-        visit.caller = Some(get_caller(visit).await?);
+        visit.caller = Some(visit.read(visit.request(v1::GetCallerRequest {})).await?);
         return Ok(None);
     }
-    let mut caller = get_caller(visit).await;
+    let mut caller = visit.read(visit.request(v1::GetCallerRequest {})).await;
     if matches!(caller, Err(ApiError::Unauthenticated { .. })) && visit.login.take().is_some() {
-        caller = get_caller(visit).await;
+        caller = visit.read(visit.request(v1::GetCallerRequest {})).await;
     }
     let caller = match caller {
         // The browser shows a certificate of no user.
@@ -243,16 +243,6 @@ async fn admit(visit: &mut Visit) -> Result<Option<Answer>, ApiError> {
         .filter(|_| visit.method == Method::GET)
         .map_or("", |wanted| wanted.as_str());
     Ok(Some(Answer::redirect(&links::with(links::LOGIN, &[("next", wanted)]))))
-}
-
-async fn get_caller(visit: &Visit) -> Result<v1::GetCallerResponse, ApiError> {
-    match visit.read(visit.request(v1::GetCallerRequest {})).await {
-        // A release without access control.
-        Err(ApiError::Transport { code: tonic::Code::Unimplemented, .. }) => {
-            Ok(v1::GetCallerResponse { mode: AccessMode::Open.into(), ..Default::default() })
-        }
-        caller => caller,
-    }
 }
 
 async fn read_form(visit: &mut Visit, body: Body) -> Result<(), ApiError> {

@@ -7,7 +7,7 @@ use axum::response::{
     sse::{Event, KeepAlive, Sse},
 };
 use futures::{Stream, StreamExt, stream};
-use maud::Markup;
+use maud::Html;
 use tidemark_proto::{
     ApiError, Retry,
     query_text::observed_text,
@@ -70,7 +70,7 @@ pub(crate) async fn follow(visit: &Visit) -> Result<Answer, ApiError> {
 
 fn to_event(news: News, table: &EventTable, boundary: &str, query: &str, prefix: &str) -> Event {
     // The format has no way to carry a CR.
-    let row = |position, row: Markup| {
+    let row = |position, row: Html| {
         Event::default().id(observed_text(position)).data(crate::html::finish(row, prefix).replace('\r', " "))
     };
     match news {

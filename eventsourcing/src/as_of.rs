@@ -82,7 +82,7 @@ async fn appended_ms(client: &Client, boundary: &str, ends: [v1::Position; 2]) -
         let page = client.get_events(v1::GetEventsRequest { from_position, ..one_event(boundary) }).await?;
         let event = scheduled.events.iter().chain(&page.events).find(|event| event.position == from_position);
         if let Some(at) = event.and_then(|event| event.date_appended) {
-            return Ok(at.seconds * 1_000 + i64::from(at.nanos / 1_000_000));
+            return Ok(tidemark_proto::text::times::to_ms(&at));
         }
     }
     let why = "the first and the last event of this append are gone or were moved: give a position or a time";

@@ -95,7 +95,7 @@ impl History {
         }
         if !has_survived(&stored.applied) {
             let mut lost = ApiError::history_lost(v1::Position { commit_position, prepare_position });
-            if let ApiError::Transport { message, .. } = &mut lost {
+            if let ApiError::HistoryLost { message, .. } = &mut lost {
                 *message += &format!(". The projection {projection} has applied such events: reset it");
             }
             return Err(Error::Api(lost).into());
@@ -148,12 +148,11 @@ mod tests {
                         Checkpoint { origin: history.origin(), ..adopted }
                     );
                 }
-                (Err(ProjectionError::Client(Error::Api(error))), "history_lost") => {
-                    assert_eq!(
-                        error.as_history_lost().unwrap().last_position,
-                        position("last_position"),
-                        "{case}"
-                    );
+                (
+                    Err(ProjectionError::Client(Error::Api(ApiError::HistoryLost { last_position, .. }))),
+                    "history_lost",
+                ) => {
+                    assert_eq!(Some(last_position), position("last_position"), "{case}");
                 }
                 (Err(ProjectionError::OtherLog(_)), "other_log")
                 | (Err(ProjectionError::OtherBoundary { .. }), "other_boundary") => {}

@@ -130,12 +130,7 @@ impl<'a, S: 'a> Model<'a, S> {
                 run.keep(client, mark).await;
             }
         }
-        decided.map_err(|error| match SaveError::into_error(error) {
-            DecideError::Refused(error) => error,
-            DecideError::Contended { attempts, last } => DecideError::Contended { attempts, last }.into(),
-            DecideError::TooManyEvents { events_max } => DecideError::TooManyEvents { events_max }.into(),
-            DecideError::Client(error) => DecideError::Client(error).into(),
-        })
+        decided.map_err(|error| SaveError::into_error(error).into_refusal().unwrap_or_else(Into::into))
     }
 }
 
@@ -218,6 +213,7 @@ impl<'a, R: 'a> Command<'a, R> {
 
 /// Why a command has saved nothing, or may not have.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum CommandError<R> {
     /// The rules refused.
     #[error("{0}")]

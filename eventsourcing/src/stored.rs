@@ -33,9 +33,7 @@ pub(crate) fn encode<E: Serialize + DeserializeOwned>(event: &E) -> Result<Event
             "this {name} would be read back with another value{place}: check its serde attributes and implementations"
         )));
     }
-    let former =
-        written.unsorted.as_deref().map(untagged).transpose()?.map(|(_, data)| data.to_owned().into());
-    Ok(EventToSave::new(name, data.to_owned()).formerly(former))
+    Ok(EventToSave::new(name, data.to_owned()))
 }
 
 /// Refuses a new event that the upcast takes for an old one, and so would change for every reader.

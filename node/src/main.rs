@@ -21,5 +21,5 @@ fn main() -> ExitCode {
         // An archive may be unpacked inside another repository.
         _ => ARCHIVED_COMMIT,
     };
-    tidemark_node::cli::main_with_commit(commit)
+    tidemark_cli::main_with_commit(commit)
 }

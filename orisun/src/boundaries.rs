@@ -106,7 +106,7 @@ fn info(boundary: v1::Boundary) -> Option<pb::BoundaryInfo> {
     let (definition, at) = (boundary.definition?, boundary.created_at.unwrap_or_default());
     // That of the event which created it. The catalog has buckets of one millisecond.
     let position = Some(pb::Position {
-        commit_position: at.seconds * 1_000 + i64::from(at.nanos / 1_000_000),
+        commit_position: tidemark_proto::text::times::to_ms(&at),
         prepare_position: boundary.incarnation.cast_signed(),
     });
     Some(pb::BoundaryInfo {

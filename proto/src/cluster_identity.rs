@@ -2,24 +2,22 @@
 
 use std::{fmt, str::FromStr};
 
-use tonic::Code;
-
-use crate::{ApiError, markers::OTHER_CLUSTER};
+use crate::ApiError;
 
 /// A cluster id, and the cluster's nonce once it has one. It is written as 32 hexadecimal digits, then `-` and 16 more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ClusterIdentity {
-    cluster_id: u128,
+    cluster_id: [u8; 16],
     nonce: Option<u64>,
 }
 
 impl ClusterIdentity {
     /// The identity of a cluster with this id and this nonce.
     pub fn new(cluster_id: [u8; 16], nonce: Option<u64>) -> Self {
-        Self { cluster_id: u128::from_be_bytes(cluster_id), nonce }
+        Self { cluster_id, nonce }
     }
 
-    /// The identity in a response. Nodes of earlier releases report only their cluster id.
+    /// The identity in a response. Without a readable one, it has only the cluster id.
     pub fn reported(cluster_identity: &str, cluster_id: &[u8]) -> Self {
         cluster_identity
             .parse()
@@ -33,7 +31,8 @@ impl ClusterIdentity {
 
     /// The `cluster_digest` of reads. Without the nonce there is none, because a restored cluster may have the same id.
     pub fn digest(self) -> Option<u64> {
-        self.nonce.map(|nonce| nonce ^ self.cluster_id as u64 ^ (self.cluster_id >> 64) as u64)
+        let id = u128::from_be_bytes(self.cluster_id);
+        self.nonce.map(|nonce| nonce ^ id as u64 ^ (id >> 64) as u64)
     }
 
     /// Whether a node that reports `reported` belongs to this cluster.
@@ -44,7 +43,7 @@ impl ClusterIdentity {
 
 impl fmt::Display for ClusterIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", self.cluster_id)?;
+        write!(f, "{:032x}", u128::from_be_bytes(self.cluster_id))?;
         self.nonce.map_or(Ok(()), |nonce| write!(f, "-{nonce:016x}"))
     }
 }
@@ -63,30 +62,13 @@ impl FromStr for ClusterIdentity {
         let text = text.trim();
         let (id, nonce) = text.split_once('-').map_or((text, None), |(id, nonce)| (id, Some(nonce)));
         let nonce = nonce.map(|nonce| number(nonce, 16)).transpose()?;
-        Ok(Self { cluster_id: number(id, 32)?, nonce: nonce.map(|nonce| nonce as u64) })
-    }
-}
-
-impl ApiError {
-    /// The refusal of a node that belongs to the cluster `found`, when the call was meant for another. Nothing was done.
-    pub fn other_cluster(found: ClusterIdentity) -> Self {
-        let message = format!(
-            "{OTHER_CLUSTER}{found}: check the client's addresses, and those that the nodes advertise"
-        );
-        Self::Transport { code: Code::FailedPrecondition, message }
-    }
-
-    /// The cluster of the node that refused, if this is [`other_cluster`](Self::other_cluster).
-    pub fn found_cluster(&self) -> Option<ClusterIdentity> {
-        let Self::Transport { code: Code::FailedPrecondition, message } = self else { return None };
-        message.strip_prefix(OTHER_CLUSTER)?.split(':').next()?.parse().ok()
+        Ok(Self { cluster_id: number(id, 32)?.to_be_bytes(), nonce: nonce.map(|nonce| nonce as u64) })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::v1;
 
     const ID: [u8; 16] = [0x0a; 16];
 
@@ -109,14 +91,5 @@ mod tests {
         assert!(
             !one.matches(two) && !one.matches(bare) && !bare.matches(ClusterIdentity::new([1; 16], None))
         );
-    }
-
-    #[test]
-    fn the_refusal_keeps_its_reason_and_its_cluster_on_the_wire() {
-        let found = ClusterIdentity::new(ID, Some(7));
-        let back = ApiError::from(tonic::Status::from(ApiError::other_cluster(found)));
-        assert_eq!((back.reason(), back.found_cluster()), (v1::Reason::OtherCluster, Some(found)));
-        let subject = v1::error::Detail::Subject(v1::Subject { what: found.to_string() });
-        assert_eq!(v1::Error::from(back).detail, Some(subject));
     }
 }

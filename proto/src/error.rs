@@ -3,11 +3,15 @@
 //! The node makes one of these out of outcomes and faults, the mapping in `status.rs` carries it over the wire, and
 //! the client gets the same value back.
 
+mod wording;
+
 use tonic::Code;
 
+use self::wording::{HintShown, Outdated, Shown, conflict, exceeded, index_advice};
 pub use crate::v1::LeaderHint;
 use crate::{
-    markers::{FOR_FIELD, UNFINISHED_INDEX},
+    ClusterIdentity,
+    query_text::QueryMistake,
     v1::{Position, Reason},
 };
 
@@ -17,10 +21,20 @@ pub const MIN_FREE_BYTES_LIMIT: &str = "min_free_bytes";
 /// The `limit` when a node accepts no more connections.
 const CONNECTIONS_LIMIT: &str = "connections";
 
+/// The name of the limit when a boundary holds as much as its quota allows.
+pub const QUOTA_STORED_BYTES_LIMIT: &str = "quota.stored_bytes";
+
+/// The name of the limit when one address has tried too many wrong passwords for one user.
+pub const WRONG_PASSWORDS_LIMIT: &str = "wrong passwords in a row; then one attempt in 10 s";
+
+/// The name of the limit when too many logins from one address have failed, whatever their users.
+pub const FAILED_LOGINS_LIMIT: &str = "failed logins from this address; wait 2 s";
+
 /// An error of the public API.
 ///
 /// The texts in `why`, `failure`, `what` and `message` are cut to 1 KiB on the wire.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[non_exhaustive]
 pub enum ApiError {
     /// The request is malformed; nothing was written.
     #[error("invalid {field}: {why}")]
@@ -29,6 +43,8 @@ pub enum ApiError {
         field: String,
         /// What is wrong with it.
         why: String,
+        /// The place and the kind of the mistake, if the field is a query text.
+        mistake: Option<Box<QueryMistake>>,
     },
     /// The idempotency key was used with another request within its retention; nothing was written.
     #[error(
@@ -115,11 +131,12 @@ pub enum ApiError {
         cause: UnknownCause,
     },
     /// A limit was exceeded; nothing was written.
-    #[error("{}", Exceeded(.limit, *.maximum, *.actual))]
+    #[error("{}", exceeded(.limit, .field.as_deref(), *.maximum, *.actual))]
     LimitExceeded {
-        /// Name of the limit as in the configuration, for example `max_event_bytes`. A limit of one field names that, too:
-        /// `max_key_bytes for events[3].event_type`.
+        /// Name of the limit as in the configuration, for example `max_event_bytes`.
         limit: String,
+        /// The path of the field that exceeds it, for example `events[3].event_type`, if the limit is about one field.
+        field: Option<String>,
         /// The value of the limit.
         maximum: u64,
         /// The value found.
@@ -185,12 +202,12 @@ pub enum ApiError {
     },
     /// The search for a latest match exceeded its scan budget; nothing was written.
     #[error(
-        "the search for the latest match of query {index} exceeds {}",
-        exceeded_scan(.limit, *.maximum, .fields)
+        "the search for the latest match of query {index} exceeds {limit} ({maximum}): {}",
+        index_advice(.fields, .unfinished_index.as_deref())
     )]
     ScanBudgetExceeded {
         /// Name of the limit as in the configuration: `check_scan_keys` or `check_scan_ms` for a save,
-        /// `read_scan_keys` or `read_scan_ms` for a read. An [unfinished index](Self::unfinished_index) may follow.
+        /// `read_scan_keys` or `read_scan_ms` for a read.
         limit: String,
         /// The value of the limit.
         maximum: u64,
@@ -198,6 +215,8 @@ pub enum ApiError {
         index: u32,
         /// Fields that an index should cover; none: no index can help.
         fields: Vec<String>,
+        /// The index that will serve the search once it is built.
+        unfinished_index: Option<String>,
     },
     /// The event has happened: it can be neither cancelled nor moved any more; nothing was changed.
     #[error("{what} has happened already")]
@@ -255,10 +274,33 @@ pub enum ApiError {
         /// The level that the request needs.
         needed_level: u32,
     },
-    /// An error without a variant of its own. If [`reason`](Self::reason) knows it, a node has refused the request, and nothing
-    /// was written. Otherwise it comes from the connection, a proxy, or a node of another release, and
+    /// The call was meant for another cluster than that of the node; nothing was done.
+    #[error(
+        "the node belongs to another cluster, {found}: check the client's addresses, and those that the nodes advertise"
+    )]
+    OtherCluster {
+        /// The cluster of the node.
+        found: ClusterIdentity,
+    },
+    /// The request needs events that retention has removed, or may remove; nothing was written.
+    #[error("{message}")]
+    HistoryRemoved {
+        /// All events up to here are removed; none: no event yet.
+        removed_to: Option<Position>,
+        /// What happened, and what to do.
+        message: String,
+    },
+    /// The request names a position that a restore has lost; nothing was written.
+    #[error("{message}")]
+    HistoryLost {
+        /// Everything up to here has survived.
+        last_position: Position,
+        /// What happened, and what to do.
+        message: String,
+    },
+    /// An error without a known reason. It comes from the connection, a proxy, or a node of a later release, and
     /// [`is_lost`](Self::is_lost) says whether an append may have been written.
-    #[error("{message}{}", code_unless_known(self.reason(), *.code))]
+    #[error("{message} ({code:?})")]
     Transport {
         /// The gRPC code.
         code: Code,
@@ -329,11 +371,13 @@ impl ApiError {
             | Self::LeaseLost
             | Self::BoundaryDeleted { .. }
             | Self::SubscriberBusy { .. }
+            | Self::HistoryRemoved { .. }
+            | Self::HistoryLost { .. }
             | Self::MembersUnchanged { .. } => Retry::Never,
             // The member has not reported its level yet, and may report a sufficient one in a moment.
             Self::MemberOutdated { feature_level: 0, .. } => Retry::AfterBackoff,
             Self::MemberOutdated { .. } => Retry::Never,
-            Self::NotLeader { .. } | Self::Stopping => Retry::AtOnce,
+            Self::NotLeader { .. } | Self::Stopping | Self::OtherCluster { .. } => Retry::AtOnce,
             Self::BoundaryProvisioning { .. }
             | Self::BoundaryNotInstalled { .. }
             | Self::NoQuorum
@@ -345,7 +389,6 @@ impl ApiError {
                 LimitKind::Queue => Retry::AfterBackoff,
             },
             Self::OutcomeUnknown { .. } => Retry::WithIdempotencyKey,
-            Self::Transport { .. } if self.found_cluster().is_some() => Retry::AtOnce,
             Self::Transport { code, .. } => retry_of_code(*code),
         }
     }
@@ -358,21 +401,6 @@ impl ApiError {
     /// Whether the disks are nearly full, or the boundary holds what its quota allows. That lasts until an operator acts.
     pub fn is_out_of_space(&self) -> bool {
         matches!(self, Self::LimitExceeded { limit, .. } if limit == MIN_FREE_BYTES_LIMIT || limit == QUOTA_STORED_BYTES_LIMIT)
-    }
-
-    /// Adds to a [`ScanBudgetExceeded`](Self::ScanBudgetExceeded) that the index `name` is still being built.
-    #[must_use]
-    pub fn with_unfinished_index(mut self, name: Option<&str>) -> Self {
-        if let (Self::ScanBudgetExceeded { limit, .. }, Some(name)) = (&mut self, name) {
-            limit.extend([UNFINISHED_INDEX, name]);
-        }
-        self
-    }
-
-    /// The index that will serve a search that has exceeded its budget, once it is built.
-    pub fn unfinished_index(&self) -> Option<&str> {
-        let Self::ScanBudgetExceeded { limit, .. } = self else { return None };
-        Some(limit.split_once(UNFINISHED_INDEX)?.1)
     }
 
     /// Whether the request was refused because of who made it. That says nothing about earlier attempts.
@@ -421,66 +449,58 @@ impl ApiError {
             Self::LeaseLost => Reason::LeaseLost,
             Self::BoundaryDeleted { .. } => Reason::BoundaryDeleted,
             Self::SubscriberBusy { .. } => Reason::SubscriberBusy,
-            Self::Transport { .. } if self.found_cluster().is_some() => Reason::OtherCluster,
-            Self::Transport { .. } if self.as_history_removed().is_some() => Reason::HistoryRemoved,
-            Self::Transport { .. } if self.as_history_lost().is_some() => Reason::HistoryLost,
+            Self::OtherCluster { .. } => Reason::OtherCluster,
+            Self::HistoryRemoved { .. } => Reason::HistoryRemoved,
+            Self::HistoryLost { .. } => Reason::HistoryLost,
             Self::Transport { .. } => Reason::Unspecified,
         }
     }
 
     /// The path of the request's field that was refused, for example `events[3].data`.
     pub fn field(&self) -> Option<&str> {
-        if let Self::InvalidRequest { field, .. } = self {
-            return Some(field);
+        match self {
+            Self::InvalidRequest { field, .. } => Some(field),
+            Self::LimitExceeded { field, .. } => field.as_deref(),
+            _ => None,
         }
-        let Self::LimitExceeded { limit, .. } = self else { return None };
-        limit.split_once(FOR_FIELD).map(|(_, field)| field)
     }
 
     /// An [`ApiError::LimitExceeded`] for a request that can never succeed.
     pub fn too_large(limit: impl Into<String>, maximum: u64, actual: u64) -> Self {
-        Self::LimitExceeded { limit: limit.into(), maximum, actual, kind: LimitKind::Size }
+        Self::LimitExceeded { limit: limit.into(), field: None, maximum, actual, kind: LimitKind::Size }
+    }
+
+    /// An [`ApiError::LimitExceeded`] for a queue or a quota that is full at the moment.
+    pub fn full(limit: impl Into<String>, maximum: u64, actual: u64) -> Self {
+        Self::LimitExceeded { limit: limit.into(), field: None, maximum, actual, kind: LimitKind::Queue }
     }
 
     /// As [`too_large`](Self::too_large), for one field of the request.
     pub fn field_too_large(field: impl std::fmt::Display, limit: &str, maximum: u64, actual: u64) -> Self {
-        Self::too_large(format!("{limit}{FOR_FIELD}{field}"), maximum, actual)
+        let field = Some(field.to_string());
+        Self::LimitExceeded { limit: limit.to_owned(), field, maximum, actual, kind: LimitKind::Size }
     }
 
     /// An [`ApiError::InvalidRequest`].
     pub fn invalid(field: impl Into<String>, why: impl Into<String>) -> Self {
-        Self::InvalidRequest { field: field.into(), why: why.into() }
+        Self::InvalidRequest { field: field.into(), why: why.into(), mistake: None }
     }
-}
 
-fn conflict(expected: &Position, actual: &Position) -> String {
-    if *actual == Position::default() {
-        return format!("the events at {} were removed", Shown(expected));
+    /// An [`ApiError::HistoryRemoved`] whose message ends with `advice`.
+    pub fn history_removed(removed_to: Option<Position>, advice: &str) -> Self {
+        let cut = removed_to.map(|cut| format!(" up to {}", Shown(&cut))).unwrap_or_default();
+        Self::HistoryRemoved { removed_to, message: format!("old events are removed{cut}: {advice}") }
     }
-    if actual == expected {
-        return "events that the decision has read have changed or are gone".to_owned();
-    }
-    format!("the latest match is at {}, expected {}", Shown(actual), Shown(expected))
-}
 
-fn code_unless_known(reason: Reason, code: Code) -> String {
-    if reason == Reason::Unspecified { format!(" ({code:?})") } else { String::new() }
-}
-
-fn exceeded_scan(limit: &str, maximum: u64, fields: &[String]) -> String {
-    match limit.split_once(UNFINISHED_INDEX) {
-        Some((limit, name)) => {
-            format!("{limit} ({maximum}): the index {name} is still being built, so try again later")
-        }
-        None => format!("{limit} ({maximum}): {}", index_advice(fields)),
+    /// An [`ApiError::HistoryLost`] with the usual advice.
+    pub fn history_lost(last_position: Position) -> Self {
+        let Position { commit_position, prepare_position } = last_position;
+        let message = format!(
+            "the position belongs to a history that a restore has lost after {commit_position}/{prepare_position}: discard what \
+             was derived from later events, and read again from there"
+        );
+        Self::HistoryLost { last_position, message }
     }
-}
-
-fn index_advice(fields: &[String]) -> String {
-    if fields.is_empty() {
-        return "no index can help: give each alternative a comparison with =, ^=, < or > on an indexed field".to_owned();
-    }
-    format!("create an index on {}", fields.join(", "))
 }
 
 /// Codes that libraries and proxies also use for broken connections are read as "may have been written".
@@ -504,94 +524,5 @@ fn retry_of_code(code: Code) -> Retry {
         | Code::Aborted
         | Code::Internal
         | Code::Unavailable => Retry::WithIdempotencyKey,
-    }
-}
-
-struct Shown<'a>(&'a Position);
-
-impl std::fmt::Display for Shown<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Position { commit_position, prepare_position } = self.0;
-        match (commit_position, prepare_position) {
-            (-1, -1) => f.write_str("none"),
-            _ => write!(f, "{commit_position}/{prepare_position}"),
-        }
-    }
-}
-
-/// The name of the limit when a boundary holds as much as its quota allows.
-pub const QUOTA_STORED_BYTES_LIMIT: &str = "quota.stored_bytes";
-
-/// The name of the limit when one address has tried too many wrong passwords for one user.
-pub const WRONG_PASSWORDS_LIMIT: &str = "wrong passwords in a row; then one attempt in 10 s";
-
-/// The name of the limit when too many logins from one address have failed, whatever their users.
-pub const FAILED_LOGINS_LIMIT: &str = "failed logins from this address; wait 2 s";
-
-/// A limit, its value, and the value found.
-struct Exceeded<'a>(&'a str, u64, u64);
-
-impl std::fmt::Display for Exceeded<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self(limit, maximum, actual) = *self;
-        match (limit, limit.split_once(FOR_FIELD)) {
-            (MIN_FREE_BYTES_LIMIT, _) => write!(
-                f,
-                "the disks are nearly full: {actual} bytes are free and limits.min_free_bytes is {maximum}; free space or \
-                 delete a boundary, then try again"
-            ),
-            (CONNECTIONS_LIMIT, _) => write!(
-                f,
-                "the node has {maximum} connections, as many as limits.connections and its limit of open files allow; close \
-                 some or raise both"
-            ),
-            (QUOTA_STORED_BYTES_LIMIT, _) => write!(
-                f,
-                "the boundary holds {actual} bytes, and its {limit} is {maximum}; `tidemark boundary quota` raises it"
-            ),
-            (WRONG_PASSWORDS_LIMIT, _) => write!(
-                f,
-                "this address has tried {maximum} wrong passwords in a row for this user; wait 10 s, then try again"
-            ),
-            (FAILED_LOGINS_LIMIT, _) => write!(
-                f,
-                "there were more than {maximum} failed logins from this address; wait 2 s, then try again"
-            ),
-            _ if limit.starts_with("quota.") => write!(
-                f,
-                "the boundary's {limit} is {maximum}; append more slowly, or raise it with `tidemark boundary quota`"
-            ),
-            (_, Some((limit, field))) => {
-                write!(f, "{field} is too large: it has {actual}, and {limit} is {maximum}")
-            }
-            (_, None) => write!(f, "{limit} is {maximum}, and {actual} exceeds it"),
-        }
-    }
-}
-
-/// Node, its level, and the level that is needed.
-struct Outdated(u64, u32, u32);
-
-impl std::fmt::Display for Outdated {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self(node_id, level, needed) = self;
-        match level {
-            0 => {
-                write!(f, "node {node_id} has not said yet whether it supports this (feature level {needed})")
-            }
-            _ => write!(f, "node {node_id} supports feature level {level}, and this needs level {needed}"),
-        }
-    }
-}
-
-struct HintShown<'a>(&'a Option<LeaderHint>);
-
-impl std::fmt::Display for HintShown<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.0 {
-            Some(leader) if leader.address.is_empty() => write!(f, ", node {} does", leader.node_id),
-            Some(leader) => write!(f, ", node {} at {} does", leader.node_id, leader.address),
-            None => write!(f, " and knows no leader"),
-        }
     }
 }

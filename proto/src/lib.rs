@@ -19,17 +19,11 @@ pub mod encoded;
 mod error;
 #[cfg(feature = "grpc")]
 mod event_batch;
-#[cfg(feature = "grpc")]
-mod history_lost;
-#[cfg(feature = "grpc")]
-mod history_removed;
 #[cfg(feature = "idempotency")]
 #[doc(hidden)]
 pub mod idempotency;
 #[cfg(feature = "grpc")]
 mod in_process;
-#[cfg(feature = "grpc")]
-mod markers;
 #[doc(hidden)]
 pub mod names;
 #[cfg(feature = "outbound")]
@@ -55,6 +49,8 @@ mod timeout;
 pub mod tls;
 #[cfg(feature = "grpc")]
 mod trace_context;
+#[cfg(feature = "grpc")]
+mod warning;
 
 #[cfg(feature = "grpc")]
 pub use causes::with_causes;
@@ -128,6 +124,10 @@ pub const PROBE_MOVING: &[u8] = b"moving";
 /// The key of the gRPC metadata with which `GetClusterInfo` waits for a leader other than the member with this id.
 #[cfg(feature = "grpc")]
 pub const SILENT_LEADER_KEY: &str = "tidemark-silent-leader";
+
+/// The feature level that every member must support. A leader raises a lower state to it without asking anyone, before it logs
+/// anything else. A higher level needs the agreement of all members.
+pub const FEATURE_LEVEL_BASELINE: u32 = 32;
 
 /// Whether an event with this `content_type` has JSON as data. Case and parameters do not matter (RFC 9110, section 8.3.1), and
 /// JSON defines none (RFC 8259, section 11).

@@ -30,7 +30,7 @@ mod tests;
 mod tree;
 mod written;
 
-pub use error::{GRAMMAR, QueryTextError, QueryTextErrorKind};
+pub use error::{GRAMMAR, QueryMistake, QueryTextError, QueryTextErrorKind};
 pub use observation::{
     ObservationTextError, expected_text, observation_text, observed_text, parse_observation, parse_observed,
     parse_position,

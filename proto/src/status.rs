@@ -11,8 +11,7 @@ use tonic_types::pb;
 
 use crate::causes::with_causes;
 use crate::error::{ApiError, LimitKind, UnknownCause};
-use crate::markers::FOR_FIELD;
-use crate::query_text::QueryTextError;
+use crate::query_text::QueryMistake;
 use crate::v1;
 use crate::v1::Reason;
 use crate::v1::error::Detail;
@@ -55,7 +54,9 @@ impl ApiError {
             | Self::EventHappened { .. }
             | Self::MembersUnchanged { .. }
             | Self::MemberOutdated { .. }
+            | Self::OtherCluster { .. }
             | Self::LeaseLost => Code::FailedPrecondition,
+            Self::HistoryRemoved { .. } | Self::HistoryLost { .. } => Code::OutOfRange,
             Self::Unauthenticated { .. } => Code::Unauthenticated,
             Self::PermissionDenied { .. } => Code::PermissionDenied,
             Self::NotLeader { .. } | Self::NoQuorum | Self::Stopping | Self::Recovering => Code::Unavailable,
@@ -94,18 +95,17 @@ impl From<ApiError> for v1::Error {
 }
 
 fn detail_of(error: ApiError) -> Option<Detail> {
-    if let Some(found) = error.found_cluster() {
-        return Some(Detail::Subject(v1::Subject { what: found.to_string() }));
-    }
-    let removed = error.as_history_removed().map(Detail::HistoryRemoved);
-    if let Some(detail) = removed.or_else(|| error.as_history_lost().map(Detail::HistoryLost)) {
-        return Some(detail);
-    }
-    let mistake = QueryTextError::of_refusal(&error);
     match error {
-        ApiError::InvalidRequest { field, why } => {
+        ApiError::OtherCluster { found } => Some(Detail::Subject(v1::Subject { what: found.to_string() })),
+        ApiError::HistoryRemoved { removed_to, .. } => {
+            Some(Detail::HistoryRemoved(v1::HistoryRemoved { removed_to }))
+        }
+        ApiError::HistoryLost { last_position, .. } => {
+            Some(Detail::HistoryLost(v1::HistoryLost { last_position: Some(last_position) }))
+        }
+        ApiError::InvalidRequest { field, why, mistake } => {
             let mut invalid = v1::InvalidArgument { field: cut(field), why: cut(why), ..Default::default() };
-            if let Some(QueryTextError { kind, at, instead, .. }) = mistake {
+            if let Some(QueryMistake { kind, at, instead }) = mistake.map(|boxed| *boxed) {
                 (invalid.at, invalid.kind, invalid.instead) =
                     (at.try_into().ok(), kind.as_str().to_owned(), instead.unwrap_or_default());
             }
@@ -136,13 +136,12 @@ fn detail_of(error: ApiError) -> Option<Detail> {
             };
             Some(Detail::OutcomeUnknown(v1::OutcomeUnknown { cause: cause as i32 }))
         }
-        ApiError::LimitExceeded { limit, maximum, actual, kind } => {
+        ApiError::LimitExceeded { limit, field, maximum, actual, kind } => {
             let kind = match kind {
                 LimitKind::Size => v1::LimitKind::Size,
                 LimitKind::Queue => v1::LimitKind::Queue,
             } as i32;
-            let (limit, field) = limit.split_once(FOR_FIELD).unwrap_or((&limit, ""));
-            let (limit, field) = (cut(limit.to_owned()), cut(field.to_owned()));
+            let (limit, field) = (cut(limit), cut(field.unwrap_or_default()));
             Some(Detail::LimitExceeded(v1::LimitExceeded { limit, maximum, actual, kind, field }))
         }
         ApiError::NotCaughtUp { applied_event_id, wanted_event_id } => {
@@ -161,12 +160,13 @@ fn detail_of(error: ApiError) -> Option<Detail> {
             let source = cut(tracked);
             Some(Detail::TrackingNotAdvanced(v1::TrackingNotAdvanced { source, given, current }))
         }
-        ApiError::ScanBudgetExceeded { limit, maximum, index, fields } => {
+        ApiError::ScanBudgetExceeded { limit, maximum, index, fields, unfinished_index } => {
             Some(Detail::ScanBudgetExceeded(v1::ScanBudgetExceeded {
                 limit: cut(limit),
                 maximum,
                 index,
                 fields: some_of(fields),
+                unfinished_index: unfinished_index.unwrap_or_default(),
             }))
         }
         ApiError::MemberOutdated { node_id, feature_level, needed_level } => {
@@ -209,20 +209,19 @@ fn typed(reason: Reason, detail: Option<Detail>, message: &str) -> Option<ApiErr
         Reason::Unspecified => return None,
         Reason::HistoryLost => {
             let Detail::HistoryLost(lost) = detail? else { return None };
-            ApiError::history_lost(lost.last_position.unwrap_or_default())
+            ApiError::HistoryLost {
+                last_position: lost.last_position.unwrap_or_default(),
+                message: message.to_owned(),
+            }
         }
         Reason::HistoryRemoved => {
             let Detail::HistoryRemoved(removed) = detail? else { return None };
-            ApiError::history_removed(
-                removed.removed_to,
-                message.split_once(": ").map_or(message, |(_, advice)| advice),
-            )
+            ApiError::HistoryRemoved { removed_to: removed.removed_to, message: message.to_owned() }
         }
         Reason::InvalidRequest => {
-            let Detail::InvalidArgument(v1::InvalidArgument { field, why, .. }) = detail? else {
-                return None;
-            };
-            ApiError::InvalidRequest { field, why }
+            let Detail::InvalidArgument(invalid) = detail? else { return None };
+            let mistake = QueryMistake::of(&invalid).map(Box::new);
+            ApiError::InvalidRequest { field: invalid.field, why: invalid.why, mistake }
         }
         Reason::IdempotencyKeyReused => ApiError::IdempotencyKeyReused,
         Reason::ContextConflict => {
@@ -249,7 +248,7 @@ fn typed(reason: Reason, detail: Option<Detail>, message: &str) -> Option<ApiErr
         Reason::PermissionDenied => ApiError::PermissionDenied { what: subject(detail)? },
         Reason::EventHappened => ApiError::EventHappened { what: subject(detail)? },
         Reason::LeaseLost => ApiError::LeaseLost,
-        Reason::OtherCluster => ApiError::other_cluster(subject(detail)?.parse().ok()?),
+        Reason::OtherCluster => ApiError::OtherCluster { found: subject(detail)?.parse().ok()? },
         Reason::BoundaryDeleted => ApiError::BoundaryDeleted { boundary: boundary(detail)?.boundary },
         Reason::SubscriberBusy => {
             let Detail::SubscriberBusy(busy) = detail? else { return None };
@@ -297,8 +296,9 @@ fn typed(reason: Reason, detail: Option<Detail>, message: &str) -> Option<ApiErr
         }
         Reason::ScanBudgetExceeded => {
             let Detail::ScanBudgetExceeded(exceeded) = detail? else { return None };
-            let v1::ScanBudgetExceeded { limit, maximum, index, fields } = exceeded;
-            ApiError::ScanBudgetExceeded { limit, maximum, index, fields }
+            let v1::ScanBudgetExceeded { limit, maximum, index, fields, unfinished_index } = exceeded;
+            let unfinished_index = unless_empty(unfinished_index);
+            ApiError::ScanBudgetExceeded { limit, maximum, index, fields, unfinished_index }
         }
     })
 }
@@ -334,8 +334,11 @@ fn limit_exceeded(detail: Detail) -> Option<ApiError> {
         v1::LimitKind::Queue => LimitKind::Queue,
     };
     let v1::LimitExceeded { limit, maximum, actual, field, .. } = exceeded;
-    let limit = if field.is_empty() { limit } else { format!("{limit}{FOR_FIELD}{field}") };
-    Some(ApiError::LimitExceeded { limit, maximum, actual, kind })
+    Some(ApiError::LimitExceeded { limit, field: unless_empty(field), maximum, actual, kind })
+}
+
+fn unless_empty(text: String) -> Option<String> {
+    Some(text).filter(|text| !text.is_empty())
 }
 
 impl From<ApiError> for Status {
@@ -406,194 +409,4 @@ fn cut(mut text: String) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::error::Retry;
-    use crate::v1::{LeaderHint, Position};
-
-    fn position(commit: i64, prepare: i64) -> Position {
-        Position { commit_position: commit, prepare_position: prepare }
-    }
-
-    /// At least one of every variant, with every value of the enums inside.
-    fn every_error() -> Vec<ApiError> {
-        let boundary = || "orders".to_owned();
-        let hint = LeaderHint { node_id: 2, address: "10.0.0.2:7400".to_owned() };
-        let limit = |kind| ApiError::LimitExceeded {
-            limit: "max_event_bytes".to_owned(),
-            maximum: 10,
-            actual: 11,
-            kind,
-        };
-        let mut errors = vec![
-            ApiError::invalid("events[3].data", "not a JSON object"),
-            ApiError::IdempotencyKeyReused,
-            ApiError::other_cluster(crate::ClusterIdentity::new([7; 16], Some(9))),
-            ApiError::ContextConflict {
-                observation_index: 7,
-                expected: position(-1, -1),
-                actual: position(5, 6),
-            },
-            ApiError::BoundaryUnknown { boundary: boundary() },
-            ApiError::BoundaryProvisioning { boundary: boundary() },
-            ApiError::BoundaryFailed { boundary: boundary(), failure: "disk full".to_owned() },
-            ApiError::BoundaryNotInstalled { boundary: boundary() },
-            ApiError::BoundaryInactive { boundary: boundary() },
-            ApiError::Unauthenticated { why: "credentials are missing".to_owned() },
-            ApiError::PermissionDenied { what: "writing to tidemark_admin".to_owned() },
-            ApiError::EventHappened { what: "the event at 1/2".to_owned() },
-            ApiError::LeaseLost,
-            ApiError::history_removed(Some(position(5, 6)), "start after it"),
-            ApiError::history_lost(position(5, 6)),
-            ApiError::BoundaryDeleted { boundary: boundary() },
-            ApiError::SubscriberBusy { subscriber: "billing".to_owned(), node_id: 2, remaining_ms: 900 },
-            ApiError::BoundaryExists { boundary: boundary() },
-            ApiError::BoundaryHashCollision { boundary: boundary(), other: "items".to_owned() },
-            ApiError::NotLeader { leader: None },
-            ApiError::NotLeader { leader: Some(hint) },
-            ApiError::NoQuorum,
-            ApiError::Stopping,
-            ApiError::Recovering,
-            ApiError::OutcomeUnknown { cause: UnknownCause::LeadershipLost },
-            ApiError::OutcomeUnknown { cause: UnknownCause::Deadline },
-            ApiError::OutcomeUnknown { cause: UnknownCause::Stopping },
-            limit(LimitKind::Size),
-            limit(LimitKind::Queue),
-            ApiError::field_too_large("events[3].event_type", "max_key_bytes", 128, 129),
-            ApiError::NotCaughtUp { applied_event_id: 4, wanted_event_id: 9 },
-            ApiError::DeadlineExceeded,
-            ApiError::NotSupported { what: "retention".to_owned() },
-            ApiError::Internal { what: "reading the log".to_owned() },
-            ApiError::NotFound { what: "event 1/2".to_owned() },
-            ApiError::TrackingNotAdvanced { tracked: "orders".to_owned(), given: 4, current: 9 },
-            ApiError::IndexExists { index: "by_tail".to_owned() },
-            ApiError::GroupExists { group: "billing".to_owned() },
-            ApiError::MembersUnchanged { why: "node 1 is the only voter".to_owned() },
-            ApiError::MemberOutdated { node_id: 3, feature_level: 8, needed_level: 9 },
-            ApiError::ScanBudgetExceeded {
-                limit: "check_scan_keys".to_owned(),
-                maximum: 4_000_000,
-                index: 3,
-                fields: vec!["tailnum".to_owned(), "origin".to_owned()],
-            },
-        ];
-        errors.extend(
-            (1..=16).map(|code| ApiError::Transport { code: Code::from_i32(code), message: "x".to_owned() }),
-        );
-        errors
-    }
-
-    #[test]
-    fn every_reason_has_an_error() {
-        let reasons: Vec<Reason> = (0..).map_while(|value| Reason::try_from(value).ok()).collect();
-        assert!(reasons.len() > 20, "the reasons are numbered without gaps");
-        for reason in reasons {
-            assert!(every_error().iter().any(|error| error.reason() == reason), "{reason:?}");
-        }
-    }
-
-    #[test]
-    fn every_error_comes_back_from_a_status() {
-        for error in every_error() {
-            let status = Status::from(error.clone());
-            assert_eq!(status.code(), error.code());
-            assert_eq!(ApiError::from(&status), error);
-            assert_eq!(ApiError::from(status), error);
-        }
-    }
-
-    #[test]
-    fn every_error_comes_back_from_a_message() {
-        for error in every_error() {
-            let message = v1::Error::from(error.clone());
-            let decoded = v1::Error::decode(message.encode_to_vec().as_slice()).expect("it was just encoded");
-            assert_eq!(ApiError::from(decoded), error);
-        }
-    }
-
-    #[test]
-    fn a_status_names_the_reason_for_foreign_clients() {
-        use tonic_types::StatusExt;
-        let status = Status::from(ApiError::NoQuorum);
-        let info = status.get_details_error_info().expect("a typed error carries an ErrorInfo");
-        assert_eq!((info.reason.as_str(), info.domain.as_str()), ("NO_QUORUM", "tidemark"));
-    }
-
-    #[test]
-    fn a_save_that_may_have_been_written_is_repeated_only_with_its_key() {
-        for error in every_error() {
-            let may_be_written = matches!(
-                error,
-                ApiError::OutcomeUnknown { .. }
-                    | ApiError::Transport {
-                        code: Code::Unavailable | Code::Unknown | Code::Cancelled | Code::Internal,
-                        ..
-                    }
-            );
-            if may_be_written {
-                assert_eq!(error.retryable(), Retry::WithIdempotencyKey, "{error}");
-            }
-        }
-    }
-
-    #[test]
-    fn an_answer_is_lost_if_it_may_have_been_another_one() {
-        let of_connection = |code| ApiError::Transport { code, message: "broken".to_owned() };
-        assert!(of_connection(Code::Unavailable).is_lost());
-        assert!(of_connection(Code::ResourceExhausted).is_lost());
-        assert!(!of_connection(Code::Unauthenticated).is_lost(), "something refused the request");
-        assert!(!ApiError::OutcomeUnknown { cause: UnknownCause::Deadline }.is_lost(), "a node said so");
-    }
-
-    #[test]
-    fn an_error_of_a_newer_release_keeps_its_code_and_message() {
-        let newer = v1::Error { code: 9, message: "new".to_owned(), reason: 999, detail: None };
-        let expected = ApiError::Transport { code: Code::FailedPrecondition, message: "new".to_owned() };
-        assert_eq!(ApiError::from(newer), expected);
-    }
-
-    #[test]
-    fn a_reason_without_its_detail_is_not_given_invented_fields() {
-        let bare = v1::Error {
-            code: 6,
-            message: "conflict".to_owned(),
-            reason: Reason::ContextConflict as i32,
-            detail: None,
-        };
-        let expected = ApiError::Transport { code: Code::AlreadyExists, message: "conflict".to_owned() };
-        assert_eq!(ApiError::from(bare), expected);
-    }
-
-    #[test]
-    fn an_unknown_outcome_stays_one_without_its_cause() {
-        let bare = v1::Error { reason: Reason::OutcomeUnknown as i32, ..Default::default() };
-        assert!(matches!(ApiError::from(bare), ApiError::OutcomeUnknown { .. }));
-    }
-
-    #[test]
-    fn a_status_with_unreadable_details_keeps_its_code() {
-        let status = Status::with_details(Code::Unavailable, "proxy", vec![0xff, 1, 2].into());
-        let expected = ApiError::Transport { code: Code::Unavailable, message: "proxy".to_owned() };
-        assert_eq!(ApiError::from(status), expected);
-    }
-
-    #[test]
-    fn long_texts_are_cut_so_that_the_status_fits_into_headers() {
-        let status = Status::from(ApiError::invalid("é".repeat(5_000), "ü".repeat(5_000)));
-        assert!(status.details().len() < 6 * TEXT_BYTES_MAX);
-        let response = status.clone().into_http::<()>();
-        // As RFC 9113, section 6.5.2, counts them.
-        let headers = response.headers().iter().map(|(name, value)| name.as_str().len() + value.len() + 32);
-        assert!(headers.sum::<usize>() < 8 << 10);
-        assert!(matches!(ApiError::from(status), ApiError::InvalidRequest { .. }));
-
-        let fields = vec!["f".repeat(128); 100];
-        let status = Status::from(ApiError::ScanBudgetExceeded {
-            limit: "check_scan_ms".to_owned(),
-            maximum: 1,
-            index: 0,
-            fields,
-        });
-        assert!(status.details().len() < 6 * TEXT_BYTES_MAX);
-    }
-}
+mod tests;

@@ -2,7 +2,7 @@
 //!
 //! A linearizable read asks for a log id *after* it arrived and waits until that log id is applied here. All reads
 //! that wait when a round begins share it; a read that arrives during a round takes the next one, which may overlap it.
-//! Lease reads stay off: they depend on clocks, and a restarted voter of an older release forgets that it granted a lease.
+//! Lease reads stay off: they depend on clocks.
 
 use std::{sync::Arc, time::Duration};
 

@@ -58,11 +58,10 @@ impl Reading {
 pub(crate) struct Readings(BTreeMap<NodeId, Reading>);
 
 impl Readings {
-    /// Notes what the clock of `node` showed at some time between `asked` and `answered`. An older release says nothing, which
-    /// reads as 0.
+    /// Notes what the clock of `node` showed at some time between `asked` and `answered`.
     pub(crate) fn note(&mut self, node: NodeId, asked: Duration, answered: Duration, wall_ms: u64) {
         let round_trip = answered.saturating_sub(asked);
-        if wall_ms == 0 || round_trip >= ROUND_TRIP_MAX {
+        if round_trip >= ROUND_TRIP_MAX {
             return;
         }
         let error_ms = u64::try_from(round_trip.as_millis() / 2).unwrap_or(u64::MAX);
@@ -167,7 +166,6 @@ mod tests {
         let mut readings = Readings::default();
         readings.note(2, ms(1_000), ms(1_000), 500_000);
         readings.note(2, ms(2_000), ms(2_600), 501_100);
-        readings.note(2, ms(2_000), ms(2_001), 0);
         assert_eq!(readings.at(ms(6_000)), [(2, Estimate::exact(505_000))].into());
         assert_eq!(readings.at(ms(6_001)), BTreeMap::new());
         readings.note(2, ms(2_000), ms(2_600), 900_000);

@@ -526,11 +526,6 @@ impl Handle {
         let _ = self.inner.peer_handler.set(peer_handler);
     }
 
-    #[doc(hidden)]
-    pub fn serve_upcalls(&self, peer_handler: Arc<dyn PeerHandler>) {
-        self.set_peer_handler(peer_handler);
-    }
-
     /// Waits until this member has applied everything that it knew to be committed before it restarted, as
     /// confirmed by a leader.
     pub async fn wait_for_recovery(&self) {

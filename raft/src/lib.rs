@@ -54,10 +54,5 @@ pub use progress::{
     operations::{Operation, Operations},
 };
 
-#[doc(hidden)]
-pub use ForceNewReport as Forced;
-#[doc(hidden)]
-pub use RaftCounters as Activity;
-
 /// The runtime of simulations: tokio with a seeded generator for everything that consensus draws at random.
 pub type SimulatedRuntime = openraft_rt::deterministic_rng::DeterministicRng<TokioRuntime>;

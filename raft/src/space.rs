@@ -169,7 +169,7 @@ mod tests {
         assert_eq!(DiskSpace::deciding(&[free(1), free(900), free(5_000)], 3), free(900));
         assert_eq!(DiskSpace::deciding(&[free(1), free(799), free(5_000)], 3), free(799));
         assert_eq!(DiskSpace::deciding(&[free(1), free(5_000)], 3), free(1), "the third one is down");
-        assert_eq!(DiskSpace::deciding(&[free(1), None, None], 3), None, "older releases");
+        assert_eq!(DiskSpace::deciding(&[free(1), None, None], 3), None, "members that have not reported");
         assert_eq!(DiskSpace::deciding(&[free(1)], 1), free(1));
     }
 

@@ -117,9 +117,9 @@ impl Ignored {
     }
 }
 
-fn inspect(text: &str, is_legacy: bool) -> Result<(Schema, Ignored), InvalidSchema> {
+fn inspect(text: &str) -> Result<(Schema, Ignored), InvalidSchema> {
     let mut ignored = Ignored::default();
-    Ok((compile(text, &mut Patterns::unchecked(), is_legacy, Some(&mut ignored))?, ignored))
+    Ok((compile(text, &mut Patterns::unchecked(), false, Some(&mut ignored))?, ignored))
 }
 
 /// The form in which a new schema is stored, so that `nullable` and `dependencies` count in it.
@@ -129,47 +129,64 @@ fn inspect(text: &str, is_legacy: bool) -> Result<(Schema, Ignored), InvalidSche
 pub fn declared_form(text: &str) -> Result<String, InvalidSchema> {
     let text = canonical(text)?;
     let has_marked = |ignored: Ignored| MARKED.iter().any(|key| ignored.places.contains_key(*key));
-    if has_marked(inspect(&text, false)?.1)
+    if has_marked(inspect(&text)?.1)
         && let Json::Object(mut members) = parse(&text)?
     {
         members.push((MARKER.into(), Json::Boolean(true)));
         let marked = canonical(&Json::Object(members).to_string())?;
         // Only now are the subschemas of those keywords compiled.
-        return inspect(&marked, false).map(|_| marked);
+        return inspect(&marked).map(|_| marked);
     }
     Ok(text)
 }
 
-/// What a stored schema does not do although its author may think so, as predicates such as "ignores /a". Unless it `is_new`, only
-/// what declaring it anew would change.
-pub fn warnings(text: &str, is_new: bool, is_legacy: bool) -> Vec<String> {
+/// Something that a schema does not do, although its author may think so. It is shown as a predicate, such as "ignores /a".
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SchemaWarning {
+    /// These keywords have no effect.
+    Ignores(String),
+    /// It constrains nothing.
+    AcceptsEverything,
+}
+
+impl std::fmt::Display for SchemaWarning {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Ignores(keywords) => write!(f, "ignores {keywords}"),
+            Self::AcceptsEverything => f.write_str(
+                "accepts every object, and makes every name known to conditions; `tidemark type withdraw` takes it back",
+            ),
+        }
+    }
+}
+
+/// The warnings about a stored schema. Unless it `is_new`, only those that declaring it anew would change.
+pub fn warnings(text: &str, is_new: bool) -> Vec<SchemaWarning> {
     let is_suspect = is_new || MARKED.iter().any(|key| text.contains(key));
-    let (schema, ignored) = match is_suspect.then(|| inspect(text, is_legacy)) {
+    let (schema, ignored) = match is_suspect.then(|| inspect(text)) {
         None => return Vec::new(),
         Some(Ok(inspected)) => inspected,
         Some(Err(why)) => {
-            return vec![format!(
-                "ignores nullable, dependencies and x-stored-as, because it has a mistake ({why}): correct it, and retire this one"
-            )];
+            return vec![SchemaWarning::Ignores(format!(
+                "nullable, dependencies and x-stored-as, because it has a mistake ({why}): correct it, and retire this one"
+            ))];
         }
     };
-    let is_marked = parse(text).is_ok_and(|root| Dialect::of(&root, is_legacy).is_marked);
+    let is_marked = parse(text).is_ok_and(|root| Dialect::of(&root, false).is_marked);
     let (mut warnings, mut others) = (Vec::new(), Vec::new());
     for (key, pointer) in ignored.places {
         if MARKED.contains(&&*key) && !is_marked {
-            warnings.push(format!(
-                "ignores {pointer:.200}, which counts only if it is declared at feature level 24: withdraw the schema, and declare it again"
-            ));
+            warnings.push(SchemaWarning::Ignores(format!("{pointer:.200}, which counts only if it is declared at feature level 24: withdraw the schema, and declare it again")));
         } else {
             others.push(format!("{key:.60} (at {pointer:.200})"));
         }
     }
     if is_new && !others.is_empty() {
-        warnings.push(format!(
-            "ignores {}{}",
+        warnings.push(SchemaWarning::Ignores(format!(
+            "{}{}",
             others.join(", "),
             if ignored.has_more { " and more" } else { "" }
-        ));
+        )));
     }
     let says_nothing = |keyword: &&Keyword| match keyword {
         Keyword::Type(types) => types.has(Types::OBJECT),
@@ -186,9 +203,7 @@ pub fn warnings(text: &str, is_new: bool, is_legacy: bool) -> Vec<String> {
             .describing([ROOT], false, &mut Budget::full(0))
             .is_ok_and(|all| all.iter().all(says_nothing))
     {
-        warnings.push(
-            "accepts every object, and makes every name known to conditions; `tidemark type withdraw` takes it back".to_owned(),
-        );
+        warnings.push(SchemaWarning::AcceptsEverything);
     }
     warnings
 }

@@ -22,7 +22,7 @@ mod validate;
 
 pub use budget::{Budget, OverBudget};
 pub use compile::{InvalidSchema, canonical};
-pub use dialect::{declared_form, warnings};
+pub use dialect::{SchemaWarning, declared_form, warnings};
 pub use disagreements::{Disagreement, Disagreements};
 pub use gaps::Gap;
 pub use infer::Inference;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemark_proto::{ApiError, LimitKind};
+use tidemark_proto::ApiError;
 use tokio::sync::{OwnedSemaphorePermit, RwLock, Semaphore};
 
 /// Backups that a node writes at a time: two, so that a replacement can start before a stalled one times out.
@@ -24,11 +24,8 @@ impl Default for Backups {
 
 impl Backups {
     pub(crate) fn begin(&self) -> Result<OwnedSemaphorePermit, ApiError> {
-        Arc::clone(&self.places).try_acquire_owned().map_err(|_| ApiError::LimitExceeded {
-            limit: "backups of one node at a time".to_owned(),
-            maximum: BACKUPS_MAX as u64,
-            actual: BACKUPS_MAX as u64 + 1,
-            kind: LimitKind::Queue,
+        Arc::clone(&self.places).try_acquire_owned().map_err(|_| {
+            ApiError::full("backups of one node at a time", BACKUPS_MAX as u64, BACKUPS_MAX as u64 + 1)
         })
     }
 }

@@ -40,7 +40,7 @@ use self::{
         removal,
     },
     options::{
-        engine, grpc_options, half_of_the_cores, history_check_options, nats_source, relay_options,
+        engine, grpc_options, half_of_the_cores, history_check_options, nats_options, relay_options,
         sequencer_options,
     },
     ports::{
@@ -65,7 +65,7 @@ use crate::{
     lease_holder::{self, LeaseHolder},
     metrics::{self, Metrics},
     reads::Readiness,
-    relay::{self, Source},
+    relay,
     relay_status::RelayStates,
     write_path::{Router, Sequencer, WritePath},
 };
@@ -84,12 +84,15 @@ pub use resources::threads::start_runtime;
 pub use start_error::StartError;
 
 /// Why a running node ended by itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum StopReason {
     /// A disk failed, data is damaged, an entry cannot be applied, a task has ended, or the node
     /// [was removed](Node::is_removed): it must not go on.
+    #[error("{0}")]
     Fault(String),
     /// A listener ended.
+    #[error("{0}")]
     Listener(String),
 }
 
@@ -129,7 +132,7 @@ impl Node {
     ///
     /// [`StartError`].
     pub async fn start(config: Config) -> Result<Self, StartError> {
-        Self::start_in(config, None, Arc::new(SystemClock::default())).await
+        Self::start_in(config, Arc::new(SystemClock::default())).await
     }
 
     /// As [`start`](Self::start), with a wall clock that is shifted by `offset_ms`, in either direction.
@@ -139,35 +142,17 @@ impl Node {
     /// [`StartError`].
     #[cfg(feature = "seeded-faults")]
     pub async fn start_with_wrong_clock(config: Config, offset_ms: i64) -> Result<Self, StartError> {
-        Self::start_in(config, None, Arc::new(shifted_clock::ShiftedClock::new(offset_ms))).await
-    }
-
-    /// As [`start`](Self::start), with a connection to NATS that the embedding program has made; its relays are as `nats`
-    /// in the configuration says.
-    ///
-    /// # Errors
-    ///
-    /// [`StartError`].
-    pub async fn start_with(config: Config, nats: Option<async_nats::Client>) -> Result<Self, StartError> {
-        Self::start_in(config, nats, Arc::new(SystemClock::default())).await
+        Self::start_in(config, Arc::new(shifted_clock::ShiftedClock::new(offset_ms))).await
     }
 
     /// The body of an `async fn` is compiled in each crate that awaits it, and this one reaches all of openraft and of the gRPC
     /// server. Behind a box it is compiled once, here.
     #[inline(never)]
-    fn start_in(
-        config: Config,
-        nats: Option<async_nats::Client>,
-        clock: Arc<dyn Clock>,
-    ) -> BoxFuture<'static, Result<Self, StartError>> {
-        Box::pin(Self::assemble(config, nats, clock))
+    fn start_in(config: Config, clock: Arc<dyn Clock>) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::assemble(config, clock))
     }
 
-    async fn assemble(
-        config: Config,
-        nats: Option<async_nats::Client>,
-        clock: Arc<dyn Clock>,
-    ) -> Result<Self, StartError> {
+    async fn assemble(config: Config, clock: Arc<dyn Clock>) -> Result<Self, StartError> {
         let memory_dir = memory_dir(&config)?;
         let data_dir = memory_dir.clone().unwrap_or_else(|| config.data_dir.clone());
         disk::check_space(&config, &data_dir)?;
@@ -252,7 +237,7 @@ impl Node {
         let leases =
             LeaseHolder::start(raft.clone(), Arc::clone(&router), environment.clone(), lease_options);
         let catalog = catalog::start(&raft, &environment, router.write_path(), &router, &leases);
-        let nats = nats.map(Source::Client).or_else(|| nats_source(&config));
+        let nats = nats_options(&config);
         let relays = Arc::new(RelayStates::new(nats.is_some().then_some(config.nats.mode)));
         // What relays and requests do is done by the threads of clients, not by those of consensus.
         let client_tasks = consensus.executor(tokio::runtime::Handle::current(), &supervisor);
@@ -271,7 +256,7 @@ impl Node {
             request_timeout: Duration::from_millis(config.server.request_timeout_ms),
             client_address: advertised_text,
         };
-        let api = Arc::new(Api::with_access(
+        let api = Arc::new(Api::new(
             parts,
             security::access_options(&config, (certificate.clone(), grpc.certificates.clone()), admin_token),
         ));
@@ -295,7 +280,7 @@ impl Node {
         api.set_diagnostics(diagnostics::of(&config, Arc::downgrade(&metrics)));
         api.set_usage(resources::usage::of_process());
 
-        if let Some(source) = nats {
+        if let Some(nats) = nats {
             let parts = relay::Parts {
                 raft: raft.clone(),
                 environment: client_environment,
@@ -305,7 +290,7 @@ impl Node {
                 states: relays,
                 options: relay_options(&config),
             };
-            relay::start_with(parts, source, options::relay_recovery(&config)).await?;
+            relay::start(parts, &nats, options::relay_recovery(&config)).await?;
         }
 
         let listeners = CancellationToken::new();
@@ -575,7 +560,7 @@ fn memory_dir(config: &Config) -> Result<Option<PathBuf>, StartError> {
 }
 
 async fn recover(raft: Handle, catalog: Arc<Catalog>, api: Weak<Api>, serve: impl Future) {
-    raft.wait_for_recovery().await;
+    crate::reads::wait_for_recovery(&raft).await;
     // Requests meet a catalog that is as old as the node's state.
     if let Err(fault) = catalog.refresh().await {
         tracing::error!(%fault, "cannot read the catalog");

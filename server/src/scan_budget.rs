@@ -12,7 +12,7 @@ pub(crate) const SHORT_SEARCH_KEYS: u64 = 1_000;
 const KEYS_PER_LOOK: u64 = 64;
 
 /// A number of keys and a span of time, whichever ends first.
-pub struct ScanBudget {
+pub(crate) struct ScanBudget {
     clock: Arc<dyn Clock>,
     keys_max: u64,
     time_max: Duration,
@@ -39,12 +39,12 @@ impl ScanBudget {
     }
 
     /// Which bound ended the search; none if it went on to its end.
-    pub fn ended_by(&self) -> Option<Bound> {
+    pub(crate) fn ended_by(&self) -> Option<Bound> {
         self.ended_by
     }
 
     /// Whether the time ended the search.
-    pub fn is_out_of_time(&self) -> bool {
+    pub(crate) fn is_out_of_time(&self) -> bool {
         self.ended_by == Some(Bound::Time)
     }
 

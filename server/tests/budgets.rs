@@ -6,11 +6,9 @@ use futures::{StreamExt, future::join_all, stream};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use tidemark_proto::v1;
 use tidemark_server::{
-    api::validate,
-    config::{Address, Config, Engine, limits::Limits},
+    config::{Address, Config, Engine},
     node::Node,
 };
-use tidemark_state_machine::command::AppendRequest;
 use tokio::{sync::Mutex, time::Instant};
 
 #[global_allocator]
@@ -118,21 +116,6 @@ async fn a_conditional_save_stays_within_its_allocations() {
         alone <= 205 && further <= 31,
         "{alone} allocations, and {further} for each further event with a condition"
     );
-}
-
-/// The search for a trace in an event that had none ended in a decoding error, which cost every save an allocation.
-#[tokio::test]
-async fn the_feature_level_of_a_save_costs_no_allocation() {
-    let _alone = ALONE.lock().await;
-    let save =
-        validate::save(openings(0..1, 1).next().unwrap(), &Limits::from(&Config::default()), String::new);
-    let request = AppendRequest::from_record(save.unwrap().request).unwrap();
-    let count = |_| {
-        let region = Region::new(ALLOCATOR);
-        request.feature_level();
-        region.change().allocations
-    };
-    assert_eq!((0..100).map(count).min(), Some(0));
 }
 
 #[tokio::test]

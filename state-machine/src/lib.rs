@@ -54,8 +54,6 @@ pub use boundary::{Boundary, BoundaryState};
 pub use chunk::{Chunk, ChunkBuilder, StateMachine};
 pub use command::Command;
 pub use conditional::ConditionalEvent;
-#[doc(hidden)]
-pub use consumer_group as group;
 pub use consumer_group::{Group, GroupDefinition, GroupLife, GroupProgress};
 pub use context::{CheckedHistory, Observation, ObservationKind, WriteContext};
 pub use digest::StateDigest;

@@ -128,11 +128,6 @@ pub(crate) fn is_intact(physical: &[u8], value: &[u8]) -> bool {
     reader.is_some() && CommittedPosition::decode(physical, value).is_ok()
 }
 
-/// Whether a row of the table has a failure, which needs feature level 20.
-pub(crate) fn has_failure(physical: &[u8], value: &[u8]) -> bool {
-    CommittedPosition::decode(physical, value).is_ok_and(|(_, failure)| failure.is_some())
-}
-
 /// Whether the row with this key is of a subscriber.
 pub fn is_of_subscriber(physical: &[u8]) -> Result<bool, Fault> {
     let (_, kind, _) = tables::parse_position_key(physical)?;

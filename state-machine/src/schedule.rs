@@ -17,9 +17,6 @@ use crate::{
     stored_event::Event,
 };
 
-#[doc(hidden)]
-pub use TimeEffects as Passed;
-
 /// Boundaries that one chunk wakes one by one; beyond them it wakes the readers of all boundaries.
 const WOKEN_MAX: usize = 256;
 

@@ -1,7 +1,6 @@
 //! Which scrub is requested, and which one is finished (ADR 036). The id of a scrub is the event id of its `ScrubRequested`.
 
 use bytes::Bytes;
-use prost::Message;
 use serde_json::{Value, json};
 use tidemark_proto::record::StoredEvent;
 use tidemark_storage::{Position, Read, metadata, tables};
@@ -79,17 +78,6 @@ pub(crate) fn note_need(state: &mut State<'_>) -> Result<(), Fault> {
         state.overlay.put(tables::scrub_needed_key(), metadata::encode_u64(state.cache.clock.0));
     }
     Ok(())
-}
-
-/// Whether an encoded event needs feature level 15.
-pub(crate) fn is_about_scrub(stored: &Bytes) -> bool {
-    StoredEvent::decode(stored.clone()).is_ok_and(|event| ScrubEvent::parse(&event).is_some())
-}
-
-/// Whether an encoded event needs feature level 29.
-pub(crate) fn is_full_request(stored: &Bytes) -> bool {
-    StoredEvent::decode(stored.clone())
-        .is_ok_and(|event| ScrubEvent::parse(&event) == Some(ScrubEvent::RequestedFull))
 }
 
 /// Whether the next scrub of this replica must copy all rows.

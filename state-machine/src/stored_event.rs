@@ -20,9 +20,6 @@ use tidemark_storage::{Bucket, EventId, EventKey, Overlay, Position, Read, table
 
 use crate::{fault::Fault, write_id::WriteId};
 
-#[doc(hidden)]
-pub use EncodedEvent as PassedOn;
-
 /// The media type of data that names none.
 const CONTENT_TYPE_DEFAULT: &str = "application/json";
 
@@ -121,9 +118,6 @@ const ATTRIBUTES_TAG: u32 = 7;
 /// The number of `StoredEvent.erasure`.
 const ERASURE_TAG: u32 = 12;
 
-/// The number of `StoredEvent.trace`.
-const TRACE_TAG: u32 = 13;
-
 /// Takes the next field of a message: its number, its wire type, and the bytes after those.
 fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, WireType, &'a [u8]), DecodeError> {
     let (tag, wire_type) = encoding::decode_key(rest)?;
@@ -132,29 +126,9 @@ fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, WireType, &'a [u8]), Deco
     Ok((tag, wire_type, &before[..before.len() - rest.len()]))
 }
 
-/// Whether the encoded event has an attribute several times. The leader asks this of every event, so it decodes nothing else.
-pub(crate) fn repeats_an_attribute(mut stored: &[u8]) -> bool {
-    let (mut first, mut others) = (None, Vec::new());
-    while !stored.is_empty()
-        && let Ok((tag, _, mut attribute)) = next_field(&mut stored)
-    {
-        if tag == ATTRIBUTES_TAG && encoding::decode_varint(&mut attribute).is_ok() {
-            let key = std::iter::from_fn(|| next_field(&mut attribute).ok()).find(|(tag, ..)| *tag == 1);
-            others.extend(first.replace(key.map_or(&[][..], |(.., key)| key)));
-        }
-    }
-    others.sort_unstable();
-    first.is_some_and(|key| others.contains(&key)) || others.windows(2).any(|pair| pair[0] == pair[1])
-}
-
 /// Whether an erasure has changed the encoded event.
 pub(crate) fn is_erased(stored: &[u8]) -> bool {
     has_field(stored, ERASURE_TAG)
-}
-
-/// Whether the encoded event names the span that saved it.
-pub(crate) fn is_traced(stored: &[u8]) -> bool {
-    has_field(stored, TRACE_TAG)
 }
 
 fn has_field(mut stored: &[u8], wanted: u32) -> bool {

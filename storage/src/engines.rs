@@ -39,7 +39,8 @@ impl Default for EngineOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FileOptions {
-    /// As in [`by_name_with_open_files`].
+    /// Each RocksDB database keeps at most this many files open (20 if that is less), besides those that reads and compactions
+    /// are using. SQLite needs two for each view, and lets further views wait.
     pub open_files_max: u32,
     /// The size of the files that compactions and bulk loads write.
     pub file_bytes: u64,
@@ -72,17 +73,7 @@ pub fn default_engine() -> &'static str {
 ///
 /// Errors: [`Usage::UnknownEngine`] if there is no such engine or it was not compiled in.
 pub fn by_name(name: &str, options: &EngineOptions) -> Result<Arc<dyn Engine>> {
-    by_name_with_open_files(name, options, u32::MAX)
-}
-
-/// As [`by_name`]. Each RocksDB database keeps at most `open_files_max` files open (20 if that is less), besides those that
-/// reads and compactions are using. SQLite needs two for each view, and lets further views wait.
-pub fn by_name_with_open_files(
-    name: &str,
-    options: &EngineOptions,
-    open_files_max: u32,
-) -> Result<Arc<dyn Engine>> {
-    by_name_with_files(name, options, FileOptions { open_files_max, ..FileOptions::default() })
+    by_name_with_files(name, options, FileOptions::default())
 }
 
 /// As [`by_name`], with options for the files.

@@ -49,7 +49,5 @@ pub use decoded::Decoded;
 pub use engines::{EngineOptions, Mode, available, by_name, default_engine};
 pub use error::{Error, ErrorKind, Result};
 pub use key::{BoundaryHash, Bucket, EventId, EventKey, Position};
-#[doc(hidden)]
-pub use metadata as event_repository;
 pub use overlay::{Overlay, Read};
 pub use private::create_private_directory;

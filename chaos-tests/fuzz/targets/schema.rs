@@ -12,7 +12,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     if let Ok(schema) = declared_form(schema) {
         assert_eq!(canonical(&schema).as_ref(), Ok(&schema));
         if schemas.add("Declared", &schema, true).is_ok() {
-            warnings(&schema, true, false);
+            warnings(&schema, true);
             let mut strict = Schemas::strict();
             for text in ["{}", &schema] {
                 strict.add("Declared", text, true).expect("it is valid");

@@ -34,8 +34,6 @@ use std::{
 
 use tidemark_local_cluster::ProcessError;
 
-#[doc(hidden)]
-pub use self::servers as parts;
 use crate::disk::MountError;
 
 /// Why a loop could not be run to its end.

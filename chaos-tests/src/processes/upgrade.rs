@@ -10,7 +10,7 @@ use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use tidemark_client::{Client, Options, v1};
 use tidemark_local_cluster::{Cluster, ClusterOptions, Keep, Scratch};
-use tidemark_state_machine::command::{FEATURE_LEVEL, FEATURE_LEVEL_ARCHIVE, FEATURE_LEVEL_COMMON};
+use tidemark_state_machine::command::{FEATURE_LEVEL, FEATURE_LEVEL_BASELINE};
 use tokio::time::Instant;
 
 use self::standby::Standby;
@@ -172,11 +172,7 @@ impl Upgrade {
         let from = program(Some(&args.from))?;
         let standby = Standby::prepare(&from, args.engine.of(NODES + 1), scratch.path()).await?;
         // The way back is open as long as no member lets newer commands into the log.
-        let held_at = (!args.at_once).then_some(if standby.is_some() {
-            FEATURE_LEVEL_ARCHIVE
-        } else {
-            FEATURE_LEVEL_COMMON
-        });
+        let held_at = (!args.at_once).then_some(FEATURE_LEVEL_BASELINE);
         let old = Build { program: from, held_at };
         let new = Build { program: program(args.tidemark.as_deref())?, held_at };
         let mut upgrade = Self::prepare(args, seed, &old, standby, &scratch).await?;

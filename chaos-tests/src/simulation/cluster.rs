@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_node::{
-    api::Api,
-    leader::{WriteAnswer, WriteRequest},
-};
 use tidemark_proto::ApiError;
 use tidemark_raft::{environment::Executor, log_id_to_record, types::Payload};
+use tidemark_server::{
+    api::Api,
+    write_path::{WriteAnswer, WriteRequest},
+};
 use tidemark_state_machine::Command;
 use tokio::{
     sync::oneshot,

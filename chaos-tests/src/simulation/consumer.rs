@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use prost::Message;
-use tidemark_node::api::Api;
 use tidemark_proto::{
     peer,
     v1::{self, consume_request, consume_response::Item},
@@ -15,6 +14,7 @@ use tidemark_raft::{
     environment::Executor,
     peer::{PeerError, Stream},
 };
+use tidemark_server::api::Api;
 use tokio::time::Instant;
 
 use super::{

@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_node::leader::{UnstampedCommand, WriteAnswer, WriteRequest};
 use tidemark_proto::Retry;
+use tidemark_server::write_path::{UnstampedCommand, WriteAnswer, WriteRequest};
 use tidemark_state_machine::{
     AcquireLeaseOutcome, LeaseName,
     command::{AcquireLease, ReleaseLease, RenewLeases},

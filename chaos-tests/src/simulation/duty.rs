@@ -6,13 +6,13 @@ use std::{sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use prost::Message;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_node::{
-    catalog::Catalog,
-    leader::{Router, WriteAnswer, WriteRequest},
-    lease_holder::{self, HeldLease, LeaseHolder},
-};
 use tidemark_proto::{ApiError, record::StoredEvent};
 use tidemark_raft::environment::Executor;
+use tidemark_server::{
+    catalog::Catalog,
+    lease_holder::{self, HeldLease, LeaseHolder},
+    write_path::{Router, WriteAnswer, WriteRequest},
+};
 use tidemark_state_machine::{
     AppendOutcome, LeaseName,
     command::{AppendRequest, Due, EventToAppend},

@@ -14,27 +14,26 @@ use std::{
 
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_node::{
-    access::{self, AdminToken},
-    api::{Api, Parts, Readiness, limits::Limits},
-    catalog,
-    config::Config,
-    leader::{
-        ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath, cluster_nonce,
-        conditional, features, janitor,
-    },
-    lease_holder::LeaseHolder,
-    node::{
-        NodePeerHandler,
-        archive::{attach, founders},
-    },
-};
 use tidemark_raft::{
     Handle, Identity, Leadership, Retention, Role, SimulatedRuntime, Timing,
     archive::Archive,
     cluster_id,
     environment::{Environment, Executor},
     vfs::SimulatedDisk,
+};
+use tidemark_server::{
+    access::{self, AdminToken},
+    api::{Api, Parts},
+    catalog,
+    config::{Config, limits::Limits},
+    leader_tasks::{cluster_nonce, conditional_events, feature_level, janitor},
+    lease_holder::LeaseHolder,
+    node::{
+        NodePeerHandler,
+        archive::{attach, founders},
+    },
+    reads::{Readiness, wait_for_recovery},
+    write_path::{ClockOptions, HistoryCheckOptions, Router, Sequencer, SequencerOptions, WritePath},
 };
 use tidemark_storage::model::{ModelDisk, ModelEngine};
 use tokio::sync::watch;
@@ -299,10 +298,10 @@ impl Node {
         write_path.hold_decisions(self.inner.site.get().is_some());
         janitor::start(raft.clone(), &environment, write_path.clone());
         if self.inner.profile.decides_fire_if {
-            conditional::start(raft.clone(), &environment, write_path.clone());
+            conditional_events::start(raft.clone(), &environment, write_path.clone());
         }
         cluster_nonce::start(raft.clone(), &environment);
-        features::start(raft.clone(), &environment, write_path.clone());
+        feature_level::start(raft.clone(), &environment, write_path.clone());
         let router = Arc::new(Router::new(raft.clone(), environment.clone(), write_path));
         let leases =
             LeaseHolder::start(raft.clone(), Arc::clone(&router), environment.clone(), LEASES.clone());
@@ -332,7 +331,7 @@ impl Node {
         };
         let mut access = access::Options::default();
         access.admin_token = Some(ADMIN_TOKEN.clone());
-        let api = Arc::new(Api::with_access(parts, access));
+        let api = Arc::new(Api::new(parts, access));
         if let Some(store) = &*self.inner.archive.lock() {
             store.attach(&raft, &api);
         }
@@ -355,7 +354,7 @@ impl Node {
         });
         let (recovering, served) = (raft.clone(), Arc::clone(&readiness));
         executor.spawn(Box::pin(async move {
-            recovering.wait_for_recovery().await;
+            wait_for_recovery(&recovering).await;
             catalog.refresh().await.expect("the database of a simulation can be read");
             match guard {
                 Some(guard) => guard.await,
@@ -414,7 +413,11 @@ impl Node {
                 block_bytes: profile.snapshot_block_bytes,
                 bytes_per_second: profile.snapshot_bytes_per_second,
             },
-            feature_level: tidemark_state_machine::command::FEATURE_LEVEL,
+            feature_level: self
+                .inner
+                .site
+                .get()
+                .map_or(tidemark_state_machine::command::FEATURE_LEVEL, |(config, _)| config.feature_level()),
             log_driver: executor.log_driver(),
         }
     }

@@ -10,7 +10,6 @@ use std::{
 };
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_node::api::Api;
 use tidemark_proto::{
     peer::{JoinRequest, ProbeResponse},
     v1::{self, ChangeMembersRequest, change_members_request::Change},
@@ -20,7 +19,8 @@ use tidemark_raft::{
     founding::{self, Newcomer},
     types::Payload,
 };
-use tidemark_state_machine::command::FEATURE_LEVEL;
+use tidemark_server::api::Api;
+use tidemark_state_machine::command::FEATURE_LEVEL_MAX;
 use tokio::time::{Instant, sleep};
 
 use self::Step::{
@@ -256,7 +256,7 @@ impl World {
             store_id: store_id.to_vec().into(),
             peer_address: address(node),
             moved_id,
-            feature_level: FEATURE_LEVEL,
+            feature_level: FEATURE_LEVEL_MAX,
             ..Default::default()
         };
         let deadline = Instant::now() + TIMEOUT;

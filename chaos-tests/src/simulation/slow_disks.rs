@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use tidemark_node::leader::{UnstampedCommand, WriteRequest};
 use tidemark_proto::v1::{ChangeMembersRequest, TransferLeadership, change_members_request::Change};
+use tidemark_server::write_path::{UnstampedCommand, WriteRequest};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{

@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{Stream, TryStreamExt};
-use tidemark_node::api::{Api, grpc::Services};
 use tidemark_proto::{
     ApiError,
     v1::{
@@ -17,6 +16,7 @@ use tidemark_proto::{
         subscriptions_client::SubscriptionsClient, subscriptions_server::Subscriptions,
     },
 };
+use tidemark_server::api::{Api, grpc::Services};
 use tokio::time::Instant;
 use tonic::{Status, transport::Channel};
 

@@ -7,10 +7,9 @@ use tidemark_chaos_tests::processes::relay::{
     nats::NatsServer,
 };
 use tidemark_client::{Client, EventToSave, Options, SaveRequest, v1};
-use tidemark_node::{
-    config::{Address, Config, Engine},
+use tidemark_server::{
+    config::{Address, Config, Engine, RelayMode},
     node::Node,
-    relay::RelayMode,
 };
 use tidemark_state_machine::seeded_faults::SeededFault;
 

@@ -113,23 +113,11 @@ impl Connection {
     }
 }
 
-/// Says what to do if the encryption of the two sides does not fit.
+/// A node that refuses a client certificate only closes the connection, so the client cannot tell why.
 fn with_advice(error: Error, has_certificate: bool) -> CliError {
-    let text = error.to_string();
-    let advice = [
-        ("UnknownIssuer", "give the authority of the nodes' certificates with --ca"),
-        ("not valid for name", "call the node by a name that its certificate has"),
-        ("corrupt message", "the node does not encrypt: use http://, or start it with tls.certificate"),
-    ];
-    match advice.into_iter().find(|(sign, _)| text.contains(sign)) {
-        Some((_, advice)) => CliError::from(error).advise(advice),
-        None if has_certificate
-            && !text.contains("refused")
-            && matches!(error, Error::Unavailable { .. }) =>
-        {
-            CliError::from(error)
-                .advise("if the node runs, its log says why it does not accept the client certificate")
-        }
-        None => error.into(),
+    if has_certificate && matches!(error, Error::Unavailable { .. }) {
+        return CliError::from(error)
+            .advise("if the node runs and refuses the client certificate, its log says why");
     }
+    error.into()
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use backon::{BackoffBuilder, ExponentialBuilder};
 use tidemark_client::{Client, Error, SaveRequest};
 use tidemark_proto::v1::{
     GetEventsRequest, GetEventsResponse, GetTrackingRequest, Index, Limits, ListIndexesRequest, RefusedEvent,
@@ -70,11 +71,7 @@ impl Destination for Client {
     }
 
     async fn misfits(&self, request: ValidateEventsRequest) -> Result<Vec<RefusedEvent>, Error> {
-        match self.validate_events(request).await {
-            // A node of an earlier release judges the events when they are saved.
-            Err(Error::Api(error)) if error.code() == tonic::Code::Unimplemented => Ok(Vec::new()),
-            judged => judged,
-        }
+        self.validate_events(request).await
     }
 }
 
@@ -83,9 +80,13 @@ pub async fn patiently<T, F: Future<Output = Result<T, Error>>>(
     patience: Duration,
     call: impl Fn() -> F,
 ) -> (Result<T, Error>, u64) {
-    let (began, mut pause, mut repeats) = (Instant::now(), FIRST_PAUSE, 0);
+    let began = Instant::now();
+    let pauses = ExponentialBuilder::new().with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE);
+    let mut pauses = pauses.without_max_times().build();
+    let mut repeats = 0;
     let mut unknown = None;
     loop {
+        let pause = pauses.next().unwrap_or(LONGEST_PAUSE);
         match call().await {
             Err(error) if is_unavailable_or_unknown(&error) && began.elapsed() + pause < patience => {
                 tracing::debug!(%error, "repeating a call");
@@ -96,7 +97,6 @@ pub async fn patiently<T, F: Future<Output = Result<T, Error>>>(
             result => return (result, repeats),
         }
         sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
         repeats += 1;
     }
 }

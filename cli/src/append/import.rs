@@ -17,10 +17,7 @@ use tidemark_proto::{
     ApiError,
     v1::{Observation, SaveEventsRequest, Tracking, WriteResult},
 };
-use tokio::{
-    sync::mpsc,
-    time::{Instant, sleep_until},
-};
+use tokio::sync::mpsc;
 
 use super::{
     destination::{Destination, patiently},
@@ -111,7 +108,7 @@ pub async fn import(
         }
         Ok(())
     };
-    let rate_limit = options.rate.map(|rate| RateLimit::new(rate, Instant::now()));
+    let rate_limit = options.rate.map(RateLimit::new);
     // `buffered` yields in the order of the input, so what was acknowledged is always a prefix of it.
     let mut saved = stream::unfold((batches, rate_limit), paced)
         .map(|batch| async { save(destination, batch?, options).await })
@@ -147,7 +144,7 @@ async fn paced(
 ) -> Option<(Incoming, (mpsc::Receiver<Incoming>, Option<RateLimit>))> {
     let batch = batches.recv().await?;
     if let (Ok(batch), Some(rate_limit)) = (&batch, &mut rate_limit) {
-        sleep_until(rate_limit.next(batch.events.len(), Instant::now())).await;
+        rate_limit.admit(batch.events.len()).await;
     }
     Some((batch, (batches, rate_limit)))
 }

@@ -106,7 +106,7 @@ pub struct AppendArgs {
     in_flight: NonZeroUsize,
     /// Looks for repeats only among the inputs with this key. So a new key writes a file again, and the same key makes
     /// standard input safe to repeat.
-    #[arg(long, visible_alias = "source", value_name = "NAME")]
+    #[arg(long, value_name = "NAME")]
     key: Option<String>,
     /// Writes nothing, and prints the events that would be written; on a terminal the first ten.
     #[arg(long)]
@@ -421,7 +421,6 @@ mod tests {
         let scope = |line: &[&str]| args(line).unwrap().scope();
         assert_eq!(scope(&["/data/flights.ndjson.gz"]), Scope::Files);
         assert_ne!(scope(&[]), scope(&[]));
-        assert_eq!(scope(&["--source", "feed"]), scope(&["--key", "feed", "file"]));
         assert_ne!(scope(&["mon/f", "--expect", "none: a=1"]), scope(&["tue/f", "--expect", "none: a=1"]));
     }
 

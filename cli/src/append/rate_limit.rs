@@ -1,53 +1,51 @@
 //! Limits an import to a steady number of events per second.
 
-use std::{num::NonZeroU32, time::Duration};
+use std::num::NonZeroU32;
 
-use tokio::time::Instant;
+use governor::{DefaultDirectRateLimiter, Quota};
 
-/// How much of a delay is made up for by going faster afterwards. Without a bound, a failover of some seconds would
-/// be followed by a burst as fast as the cluster can take it.
-const CATCH_UP: Duration = Duration::from_millis(200);
+/// A fifth of a second is made up for after a delay. Without a bound, a failover of some seconds would be followed by a burst as
+/// fast as the cluster can take it.
+const BURSTS_PER_SECOND: NonZeroU32 = NonZeroU32::new(5).expect("it is not 0");
 
-/// Tells when the next events are due.
-#[derive(Debug)]
+/// Paces batches. Each pays for the one before it, so the first goes at once, however large it is.
 pub struct RateLimit {
-    per_second: NonZeroU32,
-    due: Instant,
+    limiter: DefaultDirectRateLimiter,
+    burst: NonZeroU32,
+    unpaid_events: u32,
 }
 
 impl RateLimit {
-    /// Begins at `now`.
-    pub fn new(per_second: NonZeroU32, now: Instant) -> Self {
-        Self { per_second, due: now }
+    pub fn new(per_second: NonZeroU32) -> Self {
+        let burst = per_second.div_ceil(BURSTS_PER_SECOND);
+        let limiter = DefaultDirectRateLimiter::direct(Quota::per_second(per_second).allow_burst(burst));
+        Self { limiter, burst, unpaid_events: 0 }
     }
 
-    /// When the next `events` may go; counts them as gone.
-    pub fn next(&mut self, events: usize, now: Instant) -> Instant {
-        let start = self.due.max(now.checked_sub(CATCH_UP).unwrap_or(now));
-        self.due = start + Duration::from_secs_f64(events as f64 / f64::from(self.per_second.get()));
-        start
+    /// Waits until a batch of `events` may go.
+    pub async fn admit(&mut self, events: usize) {
+        let mut unpaid = std::mem::replace(&mut self.unpaid_events, events.try_into().unwrap_or(u32::MAX));
+        while let Some(part) = NonZeroU32::new(unpaid.min(self.burst.get())) {
+            self.limiter.until_n_ready(part).await.expect("a part is at most a burst");
+            unpaid -= part.get();
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, Instant};
+
+    use futures::FutureExt;
+
     use super::*;
 
-    #[test]
-    fn events_are_spread_evenly() {
-        let start = Instant::now();
-        let mut rate_limit = RateLimit::new(NonZeroU32::new(1000).unwrap(), start);
-        let due: Vec<u128> = (0..4).map(|_| (rate_limit.next(100, start) - start).as_millis()).collect();
-        assert_eq!(due, [0, 100, 200, 300]);
-    }
-
-    #[test]
-    fn a_long_delay_is_not_followed_by_a_long_burst() {
-        let start = Instant::now();
-        let mut rate_limit = RateLimit::new(NonZeroU32::new(1000).unwrap(), start);
-        rate_limit.next(100, start);
-        let late = start + Duration::from_secs(5);
-        let immediate = (0..100).take_while(|_| rate_limit.next(100, late) <= late).count();
-        assert_eq!(immediate, 3, "200 ms are made up for at 100 events per 100 ms, and one batch is due now");
+    #[tokio::test]
+    async fn a_batch_waits_for_all_of_the_one_before_it_but_one_burst() {
+        let began = Instant::now();
+        let mut rate_limit = RateLimit::new(NonZeroU32::new(1_000).unwrap());
+        assert!(rate_limit.admit(500).now_or_never().is_some());
+        rate_limit.admit(1).await;
+        assert!(began.elapsed() >= Duration::from_millis(299));
     }
 }

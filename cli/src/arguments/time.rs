@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use prost_types::Timestamp;
 pub use tidemark_proto::text::times::moment;
 pub use tidemark_proto::text::times::timestamp;
 
 /// The text is not a duration.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("use a whole number with ms, s, m, h or d, for example 12h")]
+#[error("use a number above 0 with ms, s, m, h or d, for example 12h")]
 pub struct DurationError;
 
 /// A duration such as `12h`.
@@ -31,24 +30,23 @@ pub struct MomentError;
 /// # Errors
 /// The text is not a date and time.
 pub fn parse_moment(text: &str) -> Result<i64, MomentError> {
-    // The parser takes a time without a zone for UTC, but people mean their own.
-    if text.split_once(':').is_some_and(|(_, rest)| !rest.contains(['Z', 'z', '+', '-'])) {
-        return Err(MomentError);
-    }
-    let moment: Timestamp = text.parse().map_err(|_| MomentError)?;
-    let ms = moment.seconds.checked_mul(1_000).ok_or(MomentError)?;
-    Ok(ms + i64::from(moment.nanos / 1_000_000))
+    tidemark_proto::text::times::parse_moment(text).ok_or(MomentError)
 }
 
 #[cfg(test)]
 mod tests {
+    use prost_types::Timestamp;
+
     use super::*;
 
     #[test]
     fn durations_need_a_unit() {
         assert_eq!(parse_duration("12h"), Ok(Duration::from_secs(12 * 3600)));
         assert_eq!(parse_duration("250ms"), Ok(Duration::from_millis(250)));
-        for wrong in ["", "12", "h", "0s", "1w", "-1s", "99999999999999999999d"] {
+        assert_eq!(parse_duration("1h 30m"), Ok(Duration::from_secs(5_400)));
+        for wrong in
+            ["", "12", "h", "0s", "5M", "1month", "500us", "-1s", "1h ago", "18446744073709551615s 1000ms"]
+        {
             assert_eq!(parse_duration(wrong), Err(DurationError), "{wrong:?}");
         }
     }
@@ -58,6 +56,9 @@ mod tests {
         assert_eq!(parse_moment("1970-01-01T00:00:01.5Z"), Ok(1_500));
         assert_eq!(parse_moment("1970-01-01T01:00:00+01:00"), Ok(0));
         assert_eq!(parse_moment("1970-01-01"), Ok(0));
+        assert_eq!(parse_moment("1970-01-01 02:00:00 +0100"), Ok(3_600_000));
+        assert!(parse_moment("2030-12-24T18:00:00+05:00[Europe/Berlin]").is_err());
+        assert_eq!(parse_moment("9999-12-31 23:59:59.999Z"), Ok(253_402_300_799_999));
         for wrong in
             ["", "tomorrow", "12:00", "2026-12-24T18:00:00", "2026-12-24 18:00:00.5", "2026-13-01T00:00:00Z"]
         {
@@ -75,6 +76,8 @@ mod tests {
             (951_782_400, "2000-02-29T00:00:00.000Z"),
             (1_709_251_199, "2024-02-29T23:59:59.000Z"),
             (4_107_542_400, "2100-03-01T00:00:00.000Z"),
+            (253_402_300_799, "9999-12-31T23:59:59.000Z"),
+            (i64::MAX, "9999-12-31T23:59:59.999Z"),
             (-1, "1969-12-31T23:59:59.000Z"),
         ] {
             assert_eq!(timestamp(&Timestamp { seconds, nanos: 0 }), expected);

@@ -75,17 +75,16 @@ impl TimeSpan {
             consistency: Some(consistency.into()),
             ..Default::default()
         };
-        let Err(error) = client.get_events(request).await else { return Ok(()) };
-        let removed = match &error {
+        let removed_to = match client.get_events(request).await {
             // A subscriber need not be allowed to read. Its subscription then gets the error.
-            Error::Api(ApiError::PermissionDenied { .. }) => return Ok(()),
-            Error::Api(refusal) => refusal.as_history_removed(),
-            _ => None,
+            Ok(_) | Err(Error::Api(ApiError::PermissionDenied { .. })) => return Ok(()),
+            Err(Error::Api(ApiError::HistoryRemoved { removed_to, .. })) => removed_to,
+            Err(error) => return Err(error.into()),
         };
         warn(format!(
             "retention has removed events since {}, up to position {}; going on with those that remain",
             moment(since_ms),
-            shown(removed.ok_or(error)?.removed_to.as_ref())
+            shown(removed_to.as_ref())
         ));
         self.since = None;
         Ok(())

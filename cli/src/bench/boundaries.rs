@@ -7,7 +7,7 @@ use tidemark_client::{Client, v1};
 use tokio::time::Instant;
 
 use super::START_PATIENCE;
-use crate::{boundary::create_and_wait, exit::CliError, index::lack_of_held_events};
+use crate::{boundary::create_and_wait, exit::CliError};
 
 const INDEX: &str = "bench_by_account";
 const CREATED_AT_ONCE: usize = 32;
@@ -64,10 +64,7 @@ async fn create_index(client: &Client, boundary: &str, index: AccountIndex) -> R
         holds_events: index.holds_events,
         ..Default::default()
     };
-    let created = client.create_index(boundary, definition.clone()).await?;
-    if let Some(lack) = lack_of_held_events(&definition, &created) {
-        return Err(CliError::CheckFailed("--hold-events had no effect").advise(lack));
-    }
+    client.create_index(boundary, definition).await?;
     let give_up = Instant::now() + START_PATIENCE;
     while client.get_index(boundary, INDEX).await?.state() != v1::IndexState::Ready {
         if Instant::now() >= give_up {

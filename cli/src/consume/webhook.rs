@@ -9,13 +9,12 @@ use reqwest::{
     Response, StatusCode,
     header::{CONTENT_TYPE, DATE, HeaderMap, RETRY_AFTER},
 };
-use tidemark_client::{Client, NotDone, Work};
+use tidemark_client::{NotDone, Work};
 use tidemark_proto::{
     causation::reference,
     v1::{Event, Nack},
     with_causes,
 };
-use tidemark_state_machine::command::FEATURE_LEVEL_ALIASES;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{
@@ -43,16 +42,14 @@ pub struct Webhook {
     target: Watched,
     boundary: String,
     source: String,
-    client: Client,
     evidence: Mutex<Evidence>,
     paused_until: Mutex<Instant>,
 }
 
 impl Webhook {
     /// Nothing without `--post`.
-    pub fn new(args: PostArgs, boundary: &str, client: &Client) -> Result<Option<Self>, CliError> {
+    pub fn new(args: PostArgs, boundary: &str) -> Result<Option<Self>, CliError> {
         Ok(Watched::new(args)?.map(|target| Self {
-            client: client.clone(),
             boundary: boundary.to_owned(),
             source: target.args.source.clone().unwrap_or_else(|| format!("/tidemark/{boundary}")),
             target,
@@ -70,7 +67,7 @@ impl Webhook {
             paused = self.wait_out_pause() => paused,
         };
         if let Some(paused) = paused
-            && self.may_be_outdated(&work.event, paused).await
+            && Self::may_be_outdated(&work.event, paused)
         {
             let reason = "the receiver had asked for a pause".to_owned();
             return Err(NotDone::nack(Nack {
@@ -120,14 +117,9 @@ impl Webhook {
     }
 
     /// Such an event goes back to the node, which decides by the cluster's clock whether it has expired.
-    async fn may_be_outdated(&self, event: &Event, paused: Duration) -> bool {
-        let expires_at = event.expires_at.and_then(|at| SystemTime::try_from(at).ok());
-        if expires_at.is_some_and(|at| at <= SystemTime::now()) {
-            return true;
-        }
-        // A node of an earlier release would count an attempt. A cluster that does not respond may have erased the event.
-        (paused > HELD_MAX || expires_at.is_some())
-            && !self.client.cluster_info().await.is_ok_and(|info| info.feature_level < FEATURE_LEVEL_ALIASES)
+    fn may_be_outdated(event: &Event, paused: Duration) -> bool {
+        // An event that has waited for long may have been erased meanwhile.
+        paused > HELD_MAX || event.expires_at.is_some()
     }
 
     /// How long that took, if there was a pause.

@@ -128,7 +128,7 @@ async fn command(client: &Client, movement: Movement, conflicts: &AtomicU64) -> 
         Err(DecideError::Refused(TooLate)) => Ok(false),
         Err(DecideError::Client(error)) => Err(error.into()),
         Err(DecideError::Contended { last, .. }) => Err(CliError::Client(last.into())),
-        Err(DecideError::TooManyEvents { .. }) => unreachable!("one event at most is read"),
+        Err(_) => unreachable!("one event at most is read"),
     }
 }
 

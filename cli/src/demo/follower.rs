@@ -44,7 +44,7 @@ impl Follower {
                             followed.nodes.extend(subscription.node_id());
                         });
                     }
-                    Ok(Received::CaughtUp { .. } | Received::Heartbeat { .. }) => {}
+                    Ok(_) => {}
                     // A slow machine may have no leader for longer than the client waits. The next call goes on at the same position.
                     Err(Error::Unavailable { .. }) => {}
                     // What is missing then shows in the comparison.

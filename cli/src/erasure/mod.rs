@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args};
 use tidemark_client::{ApiError, Client, Error};
 use tidemark_proto::v1::{EraseRequest, EraseResponse, EventTypeSchema, ListSchemasRequest};
-use tidemark_state_machine::command::FEATURE_LEVEL_RENAMES;
 
 pub use self::list::{ErasureCommand, list};
 use crate::{
@@ -123,14 +122,14 @@ pub async fn erase(connection: &Connection, args: EraseArgs, output: Output) -> 
 /// Erases. Without an id, a dry run comes first, and its report is returned.
 ///
 /// With an id, the user has read that report, so its search is not repeated. A check without the search remains where a refusal
-/// would come too late: a replay would apply a recorded request, and an earlier release would ignore renames.
+/// would come too late: a replay would apply a recorded request.
 async fn confirm(
     caller: &Caller,
     mut request: EraseRequest,
     record: Option<&Path>,
 ) -> Result<EraseResponse, CliError> {
     let has_id = !request.id.is_empty();
-    let needs_check = !has_id || record.is_some() || caller.may_ignore_renames(&request.boundary).await;
+    let needs_check = !has_id || record.is_some();
     let mut checked = None;
     if needs_check {
         let response = caller.erase(&EraseRequest { skip_copies: has_id, ..request.clone() }).await?;
@@ -179,27 +178,7 @@ impl Caller {
             () = signals::interrupted() => Err(CliError::Interrupted),
         };
         bar.finish_and_clear();
-        let response = response?;
-        if response.report.as_ref().is_some_and(|report| !report.follows_renames) {
-            // A release without schemas cannot list them.
-            let renames = match request.only_given_schemas {
-                true => request.schemas.clone(),
-                false => self.renames(&request.boundary).await.unwrap_or_default(),
-            };
-            if !renames.is_empty() {
-                return Err(CliError::Refused(format!(
-                    "the leader's release would leave the values under the former names in {}: finish the upgrade, and repeat this",
-                    request.boundary
-                )));
-            }
-        }
-        Ok(response)
-    }
-
-    /// Whether the boundary has renames, and the leader may have a release that does not follow them.
-    async fn may_ignore_renames(&self, boundary: &str) -> bool {
-        let level = self.client.cluster_info().await.map_or(0, |info| info.feature_level);
-        level < FEATURE_LEVEL_RENAMES && !self.renames(boundary).await.is_ok_and(|renames| renames.is_empty())
+        response
     }
 
     async fn renames(&self, boundary: &str) -> Result<Vec<EventTypeSchema>, Error> {

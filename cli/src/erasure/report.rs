@@ -1,16 +1,13 @@
 //! Prints what an erasure removes, and what it does not reach.
 
 use serde_json::{Value, json};
-use tidemark_proto::{
-    text::erasure::misses,
-    v1::{EraseResponse, Erasure, ErasureReport, ErasureState},
-};
+use tidemark_proto::v1::{EraseResponse, Erasure, ErasureReport, ErasureState};
 use tidemark_state_machine::erasure::KEPT_CONDITION;
 
 use crate::{
     arguments::time::timestamp,
     exit::CliError,
-    output::{Form, Output, Table, Tone, counted, grouped},
+    output::{Form, Output, Table, Tone, coded_warnings, counted, grouped},
 };
 
 pub(super) const NEEDS_YES: &str = "nothing was changed; add --yes to erase";
@@ -26,11 +23,10 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
         all["kept"] = report.kept.into();
         all["spared"] = report.spared.into();
         (all["other_names"], all["warnings"]) = (report.other_names.into(), report.warnings.into());
+        all["coded_warnings"] = coded_warnings(&report.coded_warnings);
         return output.json(&all);
     }
-    // A node of an earlier release does not say this.
-    let mut warnings = misses(&erasure.fields, &report);
-    warnings.retain(|warning| !report.warnings.contains(warning));
+    let mut warnings = Vec::new();
     if !report.removed.is_empty() {
         let mut table = Table::new(["removed", "events", "with several values"]).numeric([1, 2]);
         for field in &report.removed {
@@ -60,7 +56,7 @@ pub(super) fn print(response: EraseResponse, output: Output) -> Result<(), CliEr
 /// Prints what the replay of one erasure has done this time.
 pub(super) fn print_replayed(response: EraseResponse, output: Output) -> Result<(), CliError> {
     let (mut erasure, report) = (response.erasure.unwrap_or_default(), response.report.unwrap_or_default());
-    // Earlier releases report only the sums of all times.
+    // The erasure itself has the sums of all times.
     if let Some(changed) = report.changed {
         (erasure.events, erasure.contexts) = (changed.events, changed.contexts);
         (erasure.dropped_events, erasure.parked_reasons) = (changed.dropped_events, changed.parked_reasons);

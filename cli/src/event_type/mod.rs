@@ -6,8 +6,6 @@ mod stored;
 
 use clap::Subcommand;
 use tidemark_client::Client;
-use tidemark_proto::text::event_types::NEEDS_UPGRADE;
-use tonic::Code;
 
 pub use self::schemas::{mode_parser, set_mode};
 use crate::{exit::CliError, output::Output};
@@ -51,7 +49,7 @@ pub enum TypeCommand {
 
 /// Runs the command.
 pub async fn run(client: &Client, command: TypeCommand, output: Output) -> Result<(), CliError> {
-    let result = match command {
+    match command {
         TypeCommand::List(source) => list::run(client, &source, None, output).await,
         TypeCommand::Show { source, name } => list::run(client, &source, Some(&name), output).await,
         TypeCommand::Infer(args) => stored::infer(client, args, output).await,
@@ -60,13 +58,5 @@ pub async fn run(client: &Client, command: TypeCommand, output: Output) -> Resul
         TypeCommand::Retire(args) => schemas::retire(client, args, output).await,
         TypeCommand::Withdraw(args) => schemas::withdraw(client, args, output).await,
         TypeCommand::Check(args) => stored::check(client, args, output).await,
-    };
-    result.map_err(of_older_node)
-}
-
-fn of_older_node(error: CliError) -> CliError {
-    match error.of_api() {
-        Some(refusal) if refusal.code() == Code::Unimplemented => CliError::Refused(NEEDS_UPGRADE.to_owned()),
-        _ => error,
     }
 }

@@ -23,7 +23,7 @@ use crate::{
     append::Source,
     boundary,
     exit::CliError,
-    output::{Form, Output, note, printable, waiting, warn},
+    output::{Form, Output, coded_warnings, note, printable, waiting, warn},
 };
 
 /// Room for 4 MiB of schemas with their indentation.
@@ -141,7 +141,8 @@ pub async fn declare(client: &Client, args: DeclareArgs, output: Output) -> Resu
         .unzip();
     lines.extend(json.is_empty().then(|| "the file has no schemas".to_owned()));
     output.result(
-        &json!({"schemas": json, "mode": mode_name(declared.mode()), "applied": !dry_run, "warnings": declared.warnings}),
+        &json!({"schemas": json, "mode": mode_name(declared.mode()), "applied": !dry_run,
+            "warnings": declared.warnings, "coded_warnings": coded_warnings(&declared.coded_warnings)}),
         lines.join("\n"),
     )?;
     declared.warnings.iter().for_each(warn);
@@ -213,11 +214,6 @@ pub async fn withdraw(
     let request =
         v1::RetireSchemaRequest { boundary, event_type: name.clone(), number, ..Default::default() };
     let schema = client.withdraw_schema(request).await?.withdrawn;
-    if schema.is_empty() {
-        let what =
-            format!("{name}: schema {number} is only retired, because the node runs an earlier release");
-        return Err(CliError::Refused(what).advise("upgrade all members, and repeat this command"));
-    }
     note(format!("{name}: schema {number} is withdrawn"));
     if tidemark_schema::may_rename(&schema) {
         warn("conditions, deadlines and erasures follow its renames only if another schema has them");
@@ -236,7 +232,7 @@ pub async fn set_mode(client: &Client, name: &str, mode: SchemaMode, output: Out
     let bar = waiting("comparing the stored events with the schemas");
     let set = client.set_schema_mode(name, mode).await;
     bar.finish_and_clear();
-    set.map_err(|error| super::of_older_node(error.into()))?;
+    set?;
     let mut json = boundary::as_json(&client.get_boundary(name).await?.boundary.unwrap_or_default());
     json["applied"] = true.into();
     output.result(&json, format!("the schema mode of {name} is {}", mode_text(mode)))

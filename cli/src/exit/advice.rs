@@ -14,23 +14,20 @@ impl CliError {
             (ApiError::BoundaryUnknown { boundary }, _) => {
                 format!("run: tidemark boundary create {}", valid_name(boundary))
             }
-            (ApiError::Transport { message, .. }, _) if message.contains("takes TLS only") => {
-                return Self::Refused("the node takes TLS only: give the authority of its certificate with --ca, or put https:// before its address".to_owned());
-            }
-            (ApiError::InvalidRequest { field, why }, _) if field == "confirm" => return Self::Refused(format!("{why} with --yes")),
-            (ApiError::InvalidRequest { field, why }, _) if field == "archive" => return Self::Refused(why.clone()),
-            (ApiError::Unauthenticated { why }, _) if !why.contains("token file") => {
+            (ApiError::InvalidRequest { field, why, .. }, _) if field == "confirm" => return Self::Refused(format!("{why} with --yes")),
+            (ApiError::InvalidRequest { field, why, .. }, _) if field == "archive" => return Self::Refused(why.clone()),
+            (ApiError::Unauthenticated { .. }, _) => {
                 "give --token-file (a node's admin.token is in its data directory), or run: tidemark login USER".to_owned()
             }
-            (ApiError::PermissionDenied { what }, _) if what.contains(" without the ") => {
-                "`tidemark whoami` shows the caller's grants, and an administrator adds one with `tidemark user change`".to_owned()
+            (ApiError::PermissionDenied { .. }, _) => {
+                "`tidemark whoami` shows the caller's grants; if one is missing, an administrator adds it with `tidemark user change`".to_owned()
             }
             (ApiError::ContextConflict { .. }, Some(boundary)) => {
                 format!(
                     "nothing was written: decide again after tidemark read {boundary} QUERY --context"
                 )
             }
-            (error, Some(boundary)) if error.unfinished_index().is_some() => {
+            (ApiError::ScanBudgetExceeded { unfinished_index: Some(_), .. }, Some(boundary)) => {
                 format!("tidemark index list {boundary} shows the progress")
             }
             (ApiError::ScanBudgetExceeded { fields, .. }, Some(boundary)) if !fields.is_empty() => {

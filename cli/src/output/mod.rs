@@ -121,6 +121,15 @@ pub fn note(text: impl AsRef<str>) {
     let _ = writeln!(io::stderr().lock(), "tidemark: {}", printable(text.as_ref()));
 }
 
+/// The warnings of a response as JSON, each with the name of its code.
+pub fn coded_warnings(warnings: &[tidemark_proto::v1::Warning]) -> serde_json::Value {
+    let each = warnings.iter().map(|warning| {
+        let code = warning.code().as_str_name();
+        serde_json::json!({"code": code, "subject": warning.subject, "message": warning.message})
+    });
+    each.collect()
+}
+
 /// A [`note`] of something that is probably a mistake.
 pub fn warn(text: impl AsRef<str>) {
     note(format!("warning: {}", text.as_ref()));

@@ -1,6 +1,7 @@
 //! Tables for people: aligned by the width of characters, and no wider than their terminal.
 //!
-//! `comfy-table` keeps widths in 16 bits, so it would cut or wrap a large event even in a pipe.
+//! `comfy-table` keeps widths in 16 bits, so it would cut or wrap a large event even in a pipe. `tabled` ends a cell
+//! with U+FFFD where it cuts a wide character, which looks like damaged text.
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 

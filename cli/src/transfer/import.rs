@@ -16,7 +16,7 @@ use tidemark_proto::{
     record::StoredEvent,
     v1::{self, BoundaryState},
 };
-use tidemark_state_machine::{catalog::schemas, command::FEATURE_LEVEL_RENAMES, timeline::SKIPPED_EVENT_IDS};
+use tidemark_state_machine::timeline::SKIPPED_EVENT_IDS;
 use tidemark_storage::{BoundaryHash, tables};
 use tokio::{
     sync::mpsc,
@@ -33,7 +33,6 @@ use crate::{
     append::Source,
     backup,
     exit::CliError,
-    index::lack_of_held_events,
     output::{Form, Output, counted, duration_ms, grouped, progress, waiting, warn},
     retention, signals,
 };
@@ -214,9 +213,6 @@ async fn fill(
             Part::Index(index) => indexes.push(index),
             Part::End { digest, left_out } => end = Some((digest.rows, left_out)),
             Part::Rows(rows) => {
-                for (_, schemas) in rows.iter().filter(|(key, _)| key[0] == tables::SCHEMAS) {
-                    check_level(client, schemas).await?;
-                }
                 events += rows.iter().filter(|(key, _)| key[0] == tables::EVENTS).count() as u64;
                 upload
                     .send(rows.into_iter().map(|row| imported_row(row, renamed.as_deref())).collect())
@@ -232,43 +228,10 @@ async fn fill(
     refuse_leftovers(client, &head.definition.name, events).await?;
     // Create the indexes before clients can send the queries that need them.
     for index in &indexes {
-        create_index(client, &head.definition.name, index).await?;
+        client.create_index(&head.definition.name, index.clone()).await?;
     }
     finish(client, &head, boundary.incarnation).await?;
     Ok(Imported { name: head.definition.name, rows, indexes: indexes.len(), left_out })
-}
-
-/// An index changes no answer. So if the cluster cannot let it hold its events yet, the import goes on with an ordinary one.
-async fn create_index(client: &Client, boundary: &str, wanted: &v1::IndexDefinition) -> Result<(), Error> {
-    let created = match client.create_index(boundary, wanted.clone()).await {
-        Err(Error::Api(ApiError::MemberOutdated { .. })) if wanted.holds_events => {
-            let ordinary = v1::IndexDefinition { holds_events: false, ..wanted.clone() };
-            client.create_index(boundary, ordinary).await?
-        }
-        created => created?,
-    };
-    if let Some(lack) = lack_of_held_events(wanted, &created) {
-        warn(lack);
-    }
-    Ok(())
-}
-
-/// A leader of an earlier release takes these schemas without understanding them.
-async fn check_level(client: &Client, row: &[u8]) -> Result<(), CliError> {
-    let schemas = schemas::imported(row).unwrap_or_default().schemas;
-    let has_withdrawn = schemas.iter().any(|known| known.withdrawn);
-    if (has_withdrawn || schemas.iter().any(|known| tidemark_schema::may_rename(&known.schema)))
-        && (1..FEATURE_LEVEL_RENAMES).contains(&client.cluster_info().await?.feature_level)
-    {
-        if has_withdrawn {
-            return Err(CliError::Refused(
-                "a withdrawn schema needs feature level 24: finish the upgrade, and repeat the import"
-                    .to_owned(),
-            ));
-        }
-        warn("conditions and deadlines miss renamed events until all members have feature level 24");
-    }
-    Ok(())
 }
 
 /// The input's digest says nothing about what an interrupted import of another input has stored. Fewer events are in order,

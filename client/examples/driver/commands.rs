@@ -179,6 +179,7 @@ impl Driver {
             Err(error @ DecideError::Contended { attempts, .. }) => {
                 Err(json!({"kind": "contended", "message": error.to_string(), "attempts": attempts}))
             }
+            Err(error) => Err(shown::failure("unknown", &error)),
         }
     }
 
@@ -211,7 +212,7 @@ impl Driver {
                     Received::CaughtUp { position, .. } => {
                         items.push(json!({"caught_up": shown::position(Some(position))}))
                     }
-                    Received::Heartbeat { .. } => {}
+                    _ => {}
                 }
             }
             match self.fault.filter(|_| items.len() > 2) {

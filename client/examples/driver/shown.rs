@@ -61,7 +61,7 @@ pub fn error(error: Error) -> Value {
         Error::Unavailable { last } => {
             json!({"kind": "unavailable", "message": error.to_string(), "last": last.as_ref().map(api_error)})
         }
-        Error::InvalidAddress { .. } | Error::NoAddress => failure("refused", &error),
+        _ => failure("refused", &error),
     }
 }
 

@@ -49,8 +49,7 @@ impl Client {
         Ok(self.call(&request).await?.accepted)
     }
 
-    /// Takes a declaration back, with its names and renames. The response has the schema, unless the node runs an earlier release
-    /// and has only retired it.
+    /// Takes a declaration back, with its names and renames. The response has the schema.
     ///
     /// # Errors
     /// As [`get_events`](Self::get_events).

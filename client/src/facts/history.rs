@@ -3,7 +3,7 @@
 use std::any::Any;
 
 use serde::{Deserialize, Serialize};
-use tidemark_proto::v1;
+use tidemark_proto::{text::times::to_ms, v1};
 
 use super::states::States;
 use crate::{
@@ -37,9 +37,7 @@ fn origin_of(view: &v1::ReadState) -> Option<[u64; 3]> {
 }
 
 fn appended_ms(event: &v1::Event) -> Option<i64> {
-    event
-        .date_appended
-        .map(|at| at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos / 1_000_000)))
+    event.date_appended.map(|at| to_ms(&at))
 }
 
 impl Mark {
@@ -83,9 +81,7 @@ impl Mark {
         let at = order(&event.position.unwrap_or_default());
         (self.through, self.appended_ms) = (at, appended_ms(event));
         self.ends = Some(self.ends.map_or((at, at), |(first, last)| (first.min(at), last.max(at))));
-        let expires_ms = event
-            .expires_at
-            .map(|at| at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos / 1_000_000)));
+        let expires_ms = event.expires_at.map(|at| to_ms(&at));
         self.expires_ms = expires_ms.map(i64::unsigned_abs).into_iter().chain(self.expires_ms).min();
     }
 

@@ -88,24 +88,16 @@ impl<'d> FactReader<'d> {
         histories: &mut [History<'_>],
     ) -> Result<Option<(Vec<Found>, v1::ReadState)>, Failed> {
         self.held.store(histories.iter().map(|history| history.events.len()).sum(), Ordering::Relaxed);
-        // A node of an earlier release can give the latest matches only as of now.
-        let leading = facts.iter().position(|facts| facts.depth == Depth::Latest).unwrap_or(0);
-        let (latest, first) = self.read_one(&facts[leading], &mut histories[leading], None).await?;
-        let mut others = Vec::new();
-        for (index, history) in histories.iter_mut().enumerate() {
-            if index != leading {
-                others.push(self.read_one(&facts[index], history, Some(&first)));
-            }
-        }
-        let mut reads = try_join_all(others).await?;
-        reads.insert(leading, (latest, first));
+        let (latest, first) = self.read_one(&facts[0], &mut histories[0], None).await?;
+        let others = facts.iter().zip(histories.iter_mut()).skip(1);
+        let mut reads =
+            try_join_all(others.map(|(facts, history)| self.read_one(facts, history, Some(&first)))).await?;
+        reads.insert(0, (latest, first));
         // A read lacks what had expired or was removed by then, perhaps a part of the same save.
         let fits = |view: &v1::ReadState| {
             let life = |view: &v1::ReadState| view.cluster_digest.zip(view.incarnation);
             life(view).zip(life(&first)).is_none_or(|(own, first)| own == first)
-                && histories.iter().all(|History { mark, .. }| {
-                    !mark.has_lost_events(view) && !is_beyond(Some(mark.latest()), first.head_position)
-                })
+                && histories.iter().all(|history| !history.mark.has_lost_events(view))
         };
         if reads.len() > 1 && !reads.iter().all(|(_, view)| fits(view)) {
             return Ok(None);
@@ -141,11 +133,6 @@ impl<'d> FactReader<'d> {
             ..Default::default()
         };
         let answer = self.client.get_latest_by_criteria(request).await?;
-        if is_beyond(answer.context_position, self.until) {
-            let what =
-                "reading the latest match as of an earlier position, until the node is upgraded".to_owned();
-            return Err(Error::Api(ApiError::NotSupported { what }).into());
-        }
         let latest = answer.results.into_iter().map(|result| result.event).collect();
         let found = Found::latest_of_each(latest, answer.context_position.unwrap_or(NOTHING));
         found.events().iter().for_each(|event| history.mark.add(event));
@@ -202,9 +189,9 @@ impl<'d> FactReader<'d> {
         loop {
             let continues = history.mark.can_continue();
             match Box::pin(self.read_rest(request.clone(), history, first)).await {
-                Err(Failed::Client(Error::Api(error)))
-                    if continues
-                        && (error.as_history_removed().is_some() || error.as_history_lost().is_some()) => {}
+                Err(Failed::Client(Error::Api(
+                    ApiError::HistoryRemoved { .. } | ApiError::HistoryLost { .. },
+                ))) if continues => {}
                 Ok(None) => {}
                 Ok(Some(view)) => {
                     if let Some(fold) = &mut history.fold {

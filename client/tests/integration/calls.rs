@@ -180,6 +180,7 @@ async fn final_answers_are_not_repeated_and_do_not_make_the_client_turn_to_anoth
         maximum: 100_000,
         index: 1,
         fields: vec!["colour".to_owned()],
+        unfinished_index: None,
     };
     let (exists_answer, over_answer) = (exists.clone(), over.clone());
     one.state.created_indexes.on(move |_, _| Err(exists_answer.clone()));

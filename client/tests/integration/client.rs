@@ -8,8 +8,8 @@ use futures::TryStreamExt;
 use futures::future::{join_all, try_join_all};
 use tidemark_client::v1::{Event, GetEventsRequest, GetEventsResponse, Position, SaveEventsRequest};
 use tidemark_client::{
-    ApiError, Client, Discovery, Error, EventToSave, LeaderHint, LimitKind, NOTHING, Options, SaveRequest,
-    UnknownCause, any_of, criterion, v1,
+    ApiError, Client, Discovery, Error, EventToSave, LeaderHint, NOTHING, Options, SaveRequest, UnknownCause,
+    any_of, criterion, v1,
 };
 
 use crate::mock::{self, Node, Reply, Store, client, client_of, elect, node, options, two_nodes, wait_until};
@@ -95,18 +95,14 @@ async fn definite_errors_come_back_typed_after_one_attempt() {
         ApiError::invalid("events[0].data", "not a JSON object"),
         ApiError::IdempotencyKeyReused,
         ApiError::BoundaryUnknown { boundary: "orders".to_owned() },
-        ApiError::LimitExceeded {
-            limit: "max_event_bytes".to_owned(),
-            maximum: 1,
-            actual: 2,
-            kind: LimitKind::Size,
-        },
+        ApiError::too_large("max_event_bytes", 1, 2),
         ApiError::TrackingNotAdvanced { tracked: "billing".to_owned(), given: 4, current: 4 },
         ApiError::ScanBudgetExceeded {
             limit: "check_scan_keys".to_owned(),
             maximum: 1,
             index: 0,
             fields: vec!["colour".to_owned()],
+            unfinished_index: None,
         },
     ];
     for refusal in [None, Some(ApiError::NotSupported { what: "the stream".to_owned() })] {
@@ -151,12 +147,7 @@ async fn passing_errors_are_repeated_until_the_save_is_written() {
         ApiError::NotLeader { leader: None },
         ApiError::OutcomeUnknown { cause: UnknownCause::LeadershipLost },
         ApiError::BoundaryProvisioning { boundary: "orders".to_owned() },
-        ApiError::LimitExceeded {
-            limit: "queue_requests".to_owned(),
-            maximum: 1,
-            actual: 2,
-            kind: LimitKind::Queue,
-        },
+        ApiError::full("queue_requests", 1, 2),
     ];
     let node = node();
     let replies = passing.clone();

@@ -294,6 +294,7 @@ async fn errors_that_no_new_decision_helps_end_it_at_once() {
             maximum: 10_000,
             index: 0,
             fields: vec!["seat".to_owned()],
+            unfinished_index: None,
         },
         ApiError::invalid("events[0].data", "not a JSON object"),
     ];
@@ -375,16 +376,14 @@ fn latest_at(event: v1::Event, head: i64, clock_ms: u64) -> Result<GetLatestByCr
 }
 
 #[tokio::test]
-async fn facts_are_read_again_if_a_node_ignores_the_position_or_an_event_has_expired_meanwhile() {
+async fn facts_are_read_again_if_an_event_has_expired_meanwhile() {
     let node = node();
     let mut expiring = event(3);
     expiring.expires_at.get_or_insert_default().seconds = 2;
     node.state.latest.on(move |read, _| match read {
-        0 => latest_at(event(1), 1, 0),
-        1 => latest_at(event(2), 2, 0),
-        2 => latest_at(expiring.clone(), 3, 1_999),
-        3 => latest_at(event(2), 3, 2_000),
-        4 => latest_at(event(5), 6, 2_000),
+        0 => latest_at(expiring.clone(), 3, 1_999),
+        1 => latest_at(event(2), 3, 2_000),
+        2 => latest_at(event(5), 6, 2_000),
         _ => latest_at(event(4), 7, 2_000),
     });
     node.on_read_events(|_, _| history([4, 6, 7]));
@@ -396,7 +395,7 @@ async fn facts_are_read_again_if_a_node_ignores_the_position_or_an_event_has_exp
     });
     assert_eq!(decided.await.unwrap().attempts, 1);
     assert_eq!(seen, [(events([4, 5, 6]), at(6))]);
-    assert_eq!(node.state.latest.asked()[5].until_position, Some(at(6)));
+    assert_eq!(node.state.latest.asked()[3].until_position, Some(at(6)));
 }
 
 #[tokio::test]
@@ -413,12 +412,4 @@ async fn facts_are_read_again_if_the_cut_has_passed_one_of_them_meanwhile() {
         Ok::<_, Never>(Decision::nothing())
     });
     assert_eq!(decided.await.unwrap().attempts, 1);
-}
-
-#[tokio::test]
-async fn a_key_goes_with_each_save_to_a_node_that_cannot_look_it_up() {
-    let node = node();
-    record(&node, |attempt| if attempt == 0 { Reply::Refuse(conflict(1)) } else { Reply::Write });
-    client(&node).decide("flights", seat()).idempotency_key("request-1").run(book).await.unwrap();
-    assert_eq!(node.attempts(), ["request-1"; 2]);
 }

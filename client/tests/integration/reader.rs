@@ -318,6 +318,7 @@ async fn a_read_that_is_refused_for_good_is_not_repeated_by_itself() {
         maximum: 1,
         index: 0,
         fields: vec!["by".to_owned()],
+        unfinished_index: None,
     };
     let error = over.clone();
     node.on_read_events(move |stream, _| match stream {

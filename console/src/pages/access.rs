@@ -1,6 +1,6 @@
 //! Users and roles, what was refused, and who changed what.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -115,7 +115,7 @@ fn mode(mode: AccessMode) -> &'static str {
     }
 }
 
-fn settings(access: &v1::GetAccessResponse) -> Markup {
+fn settings(access: &v1::GetAccessResponse) -> Html {
     let audit = match access.audit() {
         AuditLevel::Catalog | AuditLevel::Unspecified => "changes of boundaries, users, roles and tokens",
         AuditLevel::Changes => "all changes and refusals",
@@ -124,14 +124,14 @@ fn settings(access: &v1::GetAccessResponse) -> Markup {
     html! { p { (mode(access.mode())) " The audit records " (audit) ". " code { "tidemark access" } " changes both." } }
 }
 
-fn pages(visit: &Visit, name: &str, next: &str) -> Markup {
+fn pages(visit: &Visit, name: &str, next: &str) -> Html {
     pager([
         ("First", (!visit.params.text(name).is_empty()).then(|| links::ACCESS.to_owned())),
         ("Next", (!next.is_empty()).then(|| links::with(links::ACCESS, &[(name, next)]))),
     ])
 }
 
-fn user_row(user: &v1::User) -> [Markup; 4] {
+fn user_row(user: &v1::User) -> [Html; 4] {
     cells![
         { a data-row href=(links::user(&user.name)) { (user.name) } @if user.disabled { " " span.badge { "disabled" } } },
         { (user.roles.join(", ")) },
@@ -140,11 +140,11 @@ fn user_row(user: &v1::User) -> [Markup; 4] {
     ]
 }
 
-fn role_row(role: &v1::AccessRole) -> [Markup; 3] {
+fn role_row(role: &v1::AccessRole) -> [Html; 3] {
     cells![{ a data-row href=(links::role(&role.name)) { (role.name) } }, { (grants(&role.grants)) }, { (quote::of(&role.description)) }]
 }
 
-fn refusal_row(refusal: &v1::Refusal) -> [Markup; 5] {
+fn refusal_row(refusal: &v1::Refusal) -> [Html; 5] {
     cells![
         { (time::of(refusal.last_at)) },
         { (refusal.caller) " " span.position { (refusal.host) } },
@@ -154,11 +154,11 @@ fn refusal_row(refusal: &v1::Refusal) -> [Markup; 5] {
     ]
 }
 
-pub(super) fn grants(grants: &[v1::Grant]) -> Markup {
+pub(super) fn grants(grants: &[v1::Grant]) -> Html {
     html! { @for one in grants { code.grant { (grant::show(one)) } " " } }
 }
 
-pub(super) fn grants_field(grants: &[v1::Grant], hint: &str) -> Markup {
+pub(super) fn grants_field(grants: &[v1::Grant], hint: &str) -> Html {
     form::area("Grants", "grants", &Vec::from_iter(grants.iter().map(grant::show)).join("\n"), hint)
 }
 
@@ -172,7 +172,7 @@ pub(super) fn sent_grants(params: &Params) -> Result<Vec<v1::Grant>, ApiError> {
 
 /// The name of a user or role: a field for a new one. A known one says which version the visitor has seen, so that no change of
 /// another administrator is undone unseen.
-pub(super) fn name_field(known: Option<(&str, Option<v1::Position>)>) -> Markup {
+pub(super) fn name_field(known: Option<(&str, Option<v1::Position>)>) -> Html {
     let Some((name, changed_at)) = known else { return form::required("Name", "name", "", "") };
     html! {
         (form::hidden("name", name))

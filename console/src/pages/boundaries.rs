@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -103,7 +103,7 @@ pub(crate) async fn create(visit: &Visit) -> Result<Answer, ApiError> {
 }
 
 /// Also gives the groups that it has looked at.
-async fn health(visit: &Visit) -> (Markup, Vec<v1::Group>) {
+async fn health(visit: &Visit) -> (Html, Vec<v1::Group>) {
     // Parked events are in the replicated state, so the leader need not be asked.
     let groups =
         v1::ListGroupsRequest { count: WATCHED_MAX, consistency: visit::local(), ..Default::default() };
@@ -244,7 +244,7 @@ fn row(
     boundary: &v1::Boundary,
     size: Option<v1::BoundaryStatistics>,
     traffic: &Traffic<'_>,
-) -> [Markup; 8] {
+) -> [Html; 8] {
     let v1::BoundaryDefinition { name, description, .. } = boundary.definition.clone().unwrap_or_default();
     let is_active = boundary.state() == BoundaryState::Active;
     let link = if is_active { visit.link_to(&name) } else { links::tab(&name, "settings") };
@@ -276,7 +276,7 @@ fn row(
 }
 
 /// The state in a word. A failed boundary also gets its cause, and a button to try again.
-pub(super) fn state(visit: &Visit, boundary: &v1::Boundary) -> Markup {
+pub(super) fn state(visit: &Visit, boundary: &v1::Boundary) -> Html {
     let name = boundary.definition.as_ref().map_or("", |definition| &definition.name);
     html! {
         @match boundary.state() {

@@ -1,6 +1,6 @@
 //! The members of the cluster, and its archive.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -122,7 +122,7 @@ fn row(
     cluster: &v1::GetClusterInfoResponse,
     member: &MemberInfo,
     usage: Option<&v1::MemberUsage>,
-) -> [Markup; 11] {
+) -> [Html; 11] {
     let known = |figure: String| if member.reachable { figure } else { String::new() };
     let role = match member.role() {
         Role::Leader if !visit.has_leader() => "leader without a quorum",
@@ -160,7 +160,7 @@ fn row(
 }
 
 /// A leader counts the silence only from its own election, so the member may have been down for longer.
-fn absence(member: &MemberInfo) -> Markup {
+fn absence(member: &MemberInfo) -> Html {
     let silent_ms = member
         .replication
         .as_ref()
@@ -172,12 +172,12 @@ fn absence(member: &MemberInfo) -> Markup {
     }
 }
 
-fn processor(usage: &v1::MemberUsage) -> Markup {
+fn processor(usage: &v1::MemberUsage) -> Html {
     let title = format!("Of one core, in the last {}", duration_ms(usage.elapsed_ms));
     html! { @if let Some(percent) = (100 * usage.processor_ms).checked_div(usage.elapsed_ms) { span title=(title) { (percent) " %" } } }
 }
 
-fn disk(member: &MemberInfo) -> Markup {
+fn disk(member: &MemberInfo) -> Html {
     let Some(free) = member.free_bytes else { return html! {} };
     let share = health::free_percent(member).map(|percent| format!(" · {percent} %")).unwrap_or_default();
     html! {

@@ -1,6 +1,6 @@
 //! The client connections of one member.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -57,7 +57,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Page::new(format!("Connections of node {node_id}"), body).same_as(same))
 }
 
-fn row(connection: &v1::ClientConnection) -> [Markup; 6] {
+fn row(connection: &v1::ClientConnection) -> [Html; 6] {
     let others = connection.readers.len().saturating_sub(READERS_MAX);
     cells![
         { (connection.address) @if connection.encrypted { " " span.badge { "TLS" } } },
@@ -72,7 +72,7 @@ fn row(connection: &v1::ClientConnection) -> [Markup; 6] {
     ]
 }
 
-fn reader(one: &v1::ConnectedReader) -> Markup {
+fn reader(one: &v1::ConnectedReader) -> Html {
     html! {
         @if one.subscription_id > 0 { "subscriber " (one.name) } @else if one.group.is_empty() { "consumer " (one.name) } @else { "group " (one.group) }
         " of " (one.boundary)

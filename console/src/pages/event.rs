@@ -2,7 +2,7 @@
 
 use axum::{http::header::CONTENT_TYPE, response::IntoResponse};
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -115,7 +115,7 @@ async fn read(
     visit.call(request).await
 }
 
-fn gone(visit: &Visit, position: Position, led_to: &Markup) -> Answer {
+fn gone(visit: &Visit, position: Position, led_to: &Html) -> Answer {
     let (boundary, text) = (visit.boundary(), observed_text(Some(&position)));
     let body = html! {
         p.notice {
@@ -136,7 +136,7 @@ fn search(boundary: &str, field: &str, value: &str) -> String {
     links::with(&links::boundary(boundary), &[("q", &text)])
 }
 
-fn data(boundary: &str, event: &v1::Event) -> Markup {
+fn data(boundary: &str, event: &v1::Event) -> Html {
     if !is_json(&event.content_type) {
         return html! { p.empty { (bytes(event.data.len() as u64)) " of " (event.content_type) } };
     }
@@ -146,7 +146,7 @@ fn data(boundary: &str, event: &v1::Event) -> Markup {
     })
 }
 
-fn facts(boundary: &str, event: &v1::Event) -> Markup {
+fn facts(boundary: &str, event: &v1::Event) -> Html {
     let cause = attribute(event, CAUSATION_ID);
     html! {
         dl.facts {
@@ -176,11 +176,11 @@ fn facts(boundary: &str, event: &v1::Event) -> Markup {
     }
 }
 
-fn related(boundary: &str, event: &v1::Event) -> Markup {
+fn related(boundary: &str, event: &v1::Event) -> Html {
     html! { li { span { (mention(boundary, event)) } (event_row::preview(event)) } }
 }
 
-async fn because_of(visit: &Visit, write_id: &str) -> Markup {
+async fn because_of(visit: &Visit, write_id: &str) -> Html {
     let from_index = visit.params.number("causes").unwrap_or(0);
     let (boundary, write_id, consistency) =
         (visit.boundary().to_owned(), write_id.to_owned(), visit.consistency());
@@ -210,7 +210,7 @@ async fn because_of(visit: &Visit, write_id: &str) -> Markup {
 }
 
 /// The query of an observation, and its latest match at that time.
-async fn cause(visit: &Visit, observation: &v1::Observation) -> Markup {
+async fn cause(visit: &Visit, observation: &v1::Observation) -> Html {
     let (boundary, text) = (visit.boundary(), observation.query.as_ref().map(query_text).unwrap_or_default());
     let Some(position) =
         observation.after.or(observation.position).filter(|position| position.commit_position >= 0)
@@ -243,7 +243,7 @@ async fn cause(visit: &Visit, observation: &v1::Observation) -> Markup {
     }
 }
 
-async fn led_to(visit: &Visit, position: Position) -> Markup {
+async fn led_to(visit: &Visit, position: Position) -> Html {
     let (boundary, from_position) = (visit.boundary(), visit.params.position("effects").unwrap_or_default());
     let request = v1::GetDependentsRequest {
         boundary: boundary.to_owned(),

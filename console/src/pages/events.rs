@@ -1,6 +1,6 @@
 //! The events of a boundary: a query, a time to jump to, and pages in both directions.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -45,7 +45,7 @@ pub(crate) fn query(text: &str) -> Result<Option<v1::Query>, QueryTextError> {
 }
 
 /// `link` gives the address of the page with another query.
-pub(super) fn mistake(text: &str, error: &QueryTextError, link: impl Fn(&str) -> String) -> Markup {
+pub(super) fn mistake(text: &str, error: &QueryTextError, link: impl Fn(&str) -> String) -> Html {
     let (before, after) =
         text.split_at(text.char_indices().nth(error.at).map_or(text.len(), |(index, _)| index));
     html! {
@@ -157,7 +157,7 @@ impl Search<'_> {
     }
 
     /// `head` is where a live tail would begin.
-    fn form(&self, head: Option<Position>) -> Markup {
+    fn form(&self, head: Option<Position>) -> Html {
         let text = self.visit.params.trimmed("q");
         let tail = |head| {
             links::with(
@@ -187,7 +187,7 @@ impl Search<'_> {
         }
     }
 
-    fn plan(&self, plan: &v1::ExplainQueryResponse) -> Markup {
+    fn plan(&self, plan: &v1::ExplainQueryResponse) -> Html {
         let mut indexes: Vec<_> = plan
             .plans
             .iter()
@@ -217,7 +217,7 @@ impl Search<'_> {
         }
     }
 
-    fn rows(&self, table: &EventTable, mut page: v1::GetEventsResponse) -> Markup {
+    fn rows(&self, table: &EventTable, mut page: v1::GetEventsResponse) -> Html {
         let link =
             |name, position: Option<Position>| Some(self.link(&[(name, &observed_text(Some(&position?)))]));
         let (previous, next, further) = match self.back {

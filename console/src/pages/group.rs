@@ -1,6 +1,6 @@
 //! One consumer group: its figures, parked events, consumers and definition.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -70,7 +70,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Page::new(name, body).same_as(same))
 }
 
-fn parked_events(visit: &Visit, page: &v1::ListParkedResponse, all: u64) -> Markup {
+fn parked_events(visit: &Visit, page: &v1::ListParkedResponse, all: u64) -> Html {
     let own = links::group(visit.boundary(), visit.params.text("group"));
     let row = |parked: &v1::ParkedEvent| {
         let position = observed_text(parked.position.as_ref());
@@ -110,7 +110,7 @@ fn parked_events(visit: &Visit, page: &v1::ListParkedResponse, all: u64) -> Mark
     }
 }
 
-fn definition(group: &v1::Group) -> Markup {
+fn definition(group: &v1::Group) -> Html {
     let definition = group.definition.clone().unwrap_or_default();
     let span = |span_ms: u64| if span_ms < 1_000 { format!("{span_ms} ms") } else { duration_ms(span_ms) };
     html! {

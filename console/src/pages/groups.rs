@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -76,7 +76,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Page::new("Consumer groups", body).same_as(same))
 }
 
-fn row(visit: &Visit, group: &v1::Group) -> [Markup; 9] {
+fn row(visit: &Visit, group: &v1::Group) -> [Html; 9] {
     let boundary = if group.boundary.is_empty() { visit.boundary() } else { &group.boundary };
     let name = group.definition.as_ref().map_or("", |definition| &definition.name);
     let [behind, oldest, rate, in_flight, retrying, parked, consumers] = figures(visit, group);
@@ -86,14 +86,11 @@ fn row(visit: &Visit, group: &v1::Group) -> [Markup; 9] {
 }
 
 /// The figures of a group with their names.
-pub(super) fn named_figures(
-    visit: &Visit,
-    group: &v1::Group,
-) -> impl Iterator<Item = (&'static str, Markup)> {
+pub(super) fn named_figures(visit: &Visit, group: &v1::Group) -> impl Iterator<Item = (&'static str, Html)> {
     GROUPS.0.into_iter().skip(2).map(|(name, _)| name).zip(figures(visit, group))
 }
 
-fn figures(visit: &Visit, group: &v1::Group) -> [Markup; 7] {
+fn figures(visit: &Visit, group: &v1::Group) -> [Html; 7] {
     let of_leader =
         |figure| html! { @if visit.has_leader() { (grouped(figure)) } @else { span.muted { "unknown" } } };
     cells![

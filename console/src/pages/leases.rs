@@ -1,6 +1,6 @@
 //! Relays, subscribers and duties: who holds which lease, and how far each lags.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -61,7 +61,7 @@ pub(super) fn token(visit: &Visit, name: &str) -> Vec<u8> {
     percent_encoding::percent_decode_str(visit.params.text(name)).collect()
 }
 
-pub(super) fn pages(visit: &Visit, name: &str, next: &[u8]) -> Markup {
+pub(super) fn pages(visit: &Visit, name: &str, next: &[u8]) -> Html {
     // A token is bytes, and a parameter is text.
     let next = percent_encoding::percent_encode(next, percent_encoding::NON_ALPHANUMERIC).to_string();
     pager([
@@ -70,7 +70,7 @@ pub(super) fn pages(visit: &Visit, name: &str, next: &[u8]) -> Markup {
     ])
 }
 
-fn lease(visit: &Visit, lease: &v1::Lease) -> [Markup; 6] {
+fn lease(visit: &Visit, lease: &v1::Lease) -> [Html; 6] {
     let kind = match lease.kind() {
         LeaseKind::Relay => "relay",
         LeaseKind::Subscriber => "subscriber",

@@ -6,7 +6,7 @@ use axum::{
     response::IntoResponse,
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use tidemark_proto::{
     ApiError,
     text::{event_lines::ndjson, figures::counted},
@@ -22,7 +22,7 @@ use crate::{
     visit::{READ_TIMEOUT, Visit},
 };
 
-pub(super) async fn summary(visit: &Visit, query: Option<v1::Query>) -> Markup {
+pub(super) async fn summary(visit: &Visit, query: Option<v1::Query>) -> Html {
     let (boundary, consistency) = (visit.boundary().to_owned(), visit.consistency());
     let link = links::with(&links::tab(&boundary, "raw"), &[("q", visit.params.trimmed("q"))]);
     if query.is_none() {

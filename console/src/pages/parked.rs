@@ -1,6 +1,6 @@
 //! Delivers parked events again or purges them, and asks first where that is final or concerns all.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tidemark_proto::{
     ApiError,
     query_text::observed_text,
@@ -87,7 +87,7 @@ pub(crate) async fn purge(visit: &Visit) -> Result<Answer, ApiError> {
         let request =
             v1::PurgeParkedRequest { boundary, group, first: Some(first), last: Some(last), confirm };
         purged += match visit.call(request).await {
-            Err(ApiError::InvalidRequest { field, why }) if field == "confirm" => {
+            Err(ApiError::InvalidRequest { field, why, .. }) if field == "confirm" => {
                 return Ok(confirm_loss(visit, &why, purged));
             }
             answer => answer?.purged,
@@ -163,12 +163,7 @@ async fn choice(visit: &Visit) -> Result<Choice, ApiError> {
 }
 
 /// The form names the events, so that none is meant which is parked after the last one later.
-fn confirmation(
-    visit: &Visit,
-    choice: &Choice,
-    (title, consequence): (&str, &str),
-    button: &Markup,
-) -> Answer {
+fn confirmation(visit: &Visit, choice: &Choice, (title, consequence): (&str, &str), button: &Html) -> Answer {
     let text = |position| observed_text(Some(&position));
     let may_read = visit.may(v1::Right::Read, visit.boundary());
     let link = |position| {

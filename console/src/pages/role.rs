@@ -1,6 +1,6 @@
 //! One role.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{ApiError, v1};
 
@@ -38,7 +38,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
 }
 
 /// The form of a role, or of a new one.
-pub(super) fn fields(visit: &Visit, known: Option<&v1::AccessRole>) -> Markup {
+pub(super) fn fields(visit: &Visit, known: Option<&v1::AccessRole>) -> Html {
     let role = known.cloned().unwrap_or_default();
     html! {
         (access::name_field(known.map(|role| (&*role.name, role.changed_at))))

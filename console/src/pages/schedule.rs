@@ -1,6 +1,6 @@
 //! The events of a boundary that have not happened yet.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -126,7 +126,7 @@ pub(crate) async fn reschedule(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Change::Moved.shown_at(&links::tab(visit.boundary(), "schedule")))
 }
 
-fn row(visit: &Visit, event: &v1::Event) -> [Markup; 5] {
+fn row(visit: &Visit, event: &v1::Event) -> [Html; 5] {
     let (due_ms, now_ms) = (time::to_ms(event.date_created.unwrap_or_default()), visit.node.wall_clock_ms);
     let which = match &event.condition {
         Some(condition) => form::hidden("handle", &condition.handle.to_string()),

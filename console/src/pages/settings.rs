@@ -1,6 +1,6 @@
 //! A boundary's figures, indexes, erasures and history, and its deletion.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -120,7 +120,7 @@ pub(crate) async fn drop_index(visit: &Visit) -> Result<Answer, ApiError> {
 }
 
 /// Nothing if there are none, or if the caller does not manage the boundary.
-async fn erasures(visit: &Visit) -> Markup {
+async fn erasures(visit: &Visit) -> Html {
     let request = v1::ListErasuresRequest {
         boundary: visit.boundary().to_owned(),
         count: ERASURES_MAX,
@@ -154,7 +154,7 @@ async fn erasures(visit: &Visit) -> Markup {
     }
 }
 
-fn facts(visit: &Visit, found: v1::GetBoundaryResponse, holds: &[v1::Hold]) -> Markup {
+fn facts(visit: &Visit, found: v1::GetBoundaryResponse, holds: &[v1::Hold]) -> Html {
     let (boundary, statistics) = (found.boundary.unwrap_or_default(), found.statistics.unwrap_or_default());
     let definition = boundary.definition.clone().unwrap_or_default();
     let quota = boundary.quota.unwrap_or_default();
@@ -186,7 +186,7 @@ fn facts(visit: &Visit, found: v1::GetBoundaryResponse, holds: &[v1::Hold]) -> M
     }
 }
 
-async fn indexes(visit: &Visit) -> Markup {
+async fn indexes(visit: &Visit) -> Html {
     if !visit.has_leader() {
         return html! { p.empty { "This list needs a leader." } };
     }
@@ -217,7 +217,7 @@ fn may_manage(visit: &Visit) -> bool {
 }
 
 /// Open, and filled in, if a link has advised fields.
-fn new_index(visit: &Visit) -> Markup {
+fn new_index(visit: &Visit) -> Html {
     let advised = visit.params.text("fields");
     let name: String = advised
         .chars()

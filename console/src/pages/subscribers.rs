@@ -1,6 +1,6 @@
 //! The subscribers, among them projections: where each is connected, and how far it lags.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{ApiError, text::figures::grouped, v1};
 
@@ -46,7 +46,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Page::new("Subscribers", body).same_as(same))
 }
 
-fn table(visit: &Visit, page: &v1::ListSubscriptionsResponse) -> Markup {
+fn table(visit: &Visit, page: &v1::ListSubscriptionsResponse) -> Html {
     html! {
         (problems::list(problems::of_subscribers(&page.subscriptions)))
         (SUBSCRIBERS.of(page.subscriptions.iter().map(|one| row(visit, one)), "Nobody is subscribed."))
@@ -55,7 +55,7 @@ fn table(visit: &Visit, page: &v1::ListSubscriptionsResponse) -> Markup {
     }
 }
 
-fn row(visit: &Visit, one: &v1::Subscription) -> [Markup; 5] {
+fn row(visit: &Visit, one: &v1::Subscription) -> [Html; 5] {
     cells![
         {
             @if one.subscriber_name.is_empty() { "without a name" } (one.subscriber_name)

@@ -1,12 +1,12 @@
 //! The event types of a boundary with their fields and schemas. The query field takes its suggestions from this page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
     query_text::{criterion_text, name_text, observed_text},
     text::{
-        event_types::{NEEDS_UPGRADE, events, is_outdated, json_types, mode_text, schema_label, unlisted},
+        event_types::{events, is_outdated, json_types, mode_text, schema_label, unlisted},
         figures::{counted, grouped},
     },
     v1::{self, Criterion, Tag},
@@ -42,9 +42,6 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
         // Otherwise each refresh of the page would begin again.
         Ok(_) if fresh => return Ok(Answer::redirect(&links::tab(boundary, "types"))),
         Err(error) if failure::is_boundary_gone(&error) => return Err(error),
-        Err(error) if error.code() == tonic::Code::Unimplemented => {
-            html! { p.notice { "Note: " (NEEDS_UPGRADE) "." } }
-        }
         listed => {
             html! { (failure::part(visit, listed, |page| rows(visit, &page))) h2 { "Schemas" } (schemas(visit).await) }
         }
@@ -53,7 +50,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Answer, ApiError> {
     Ok(Page::new("Event types", body).same_as(same.flag("-b", boundary)))
 }
 
-fn rows(visit: &Visit, page: &v1::ListEventTypesResponse) -> Markup {
+fn rows(visit: &Visit, page: &v1::ListEventTypesResponse) -> Html {
     let own = links::tab(visit.boundary(), "types");
     let first = (!visit.params.text("from").is_empty()).then(|| own.clone());
     let next = (page.complete && !page.next_token.is_empty())
@@ -80,7 +77,7 @@ fn rows(visit: &Visit, page: &v1::ListEventTypesResponse) -> Markup {
     }
 }
 
-fn row(boundary: &str, summary: &v1::EventTypeSummary) -> [Markup; 4] {
+fn row(boundary: &str, summary: &v1::EventTypeSummary) -> [Html; 4] {
     let query = criterion_text(&Criterion { tags: vec![Tag::new("__eventType", "eq", &summary.name)] });
     let event = |position: Option<v1::Position>| links::event(boundary, position.unwrap_or_default());
     cells![
@@ -104,7 +101,7 @@ fn row(boundary: &str, summary: &v1::EventTypeSummary) -> [Markup; 4] {
     ]
 }
 
-async fn schemas(visit: &Visit) -> Markup {
+async fn schemas(visit: &Visit) -> Html {
     let (own, from_index) =
         (links::tab(visit.boundary(), "types"), visit.params.text("schema").parse().unwrap_or(0));
     let request = v1::ListSchemasRequest {

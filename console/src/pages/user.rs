@@ -1,6 +1,6 @@
 //! One user, with its password and its tokens.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{ApiError, v1};
 
@@ -74,7 +74,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Answer, ApiError> {
 }
 
 /// The form of a user, or of a new one.
-pub(super) fn fields(visit: &Visit, known: Option<&v1::User>) -> Markup {
+pub(super) fn fields(visit: &Visit, known: Option<&v1::User>) -> Html {
     let user = known.cloned().unwrap_or_default();
     html! {
         (access::name_field(known.map(|user| (&*user.name, user.changed_at))))
@@ -152,7 +152,7 @@ fn name(visit: &Visit) -> String {
     visit.params.text("user").to_owned()
 }
 
-fn token_row(visit: &Visit, token: &v1::Token) -> [Markup; 5] {
+fn token_row(visit: &Visit, token: &v1::Token) -> [Html; 5] {
     let revoke = html! { (form::hidden("id", &token.id.to_string())) (form::submit(visit, "danger", "Revoke the token")) };
     cells![
         { code { (format!("{:x}", token.id)) } },

@@ -1,6 +1,6 @@
 //! Writes one event. The form carries the idempotency key of its save, so that sending it again writes nothing twice.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use tidemark_proto::{
     ApiError,
@@ -100,7 +100,7 @@ fn condition(line: &str) -> Result<v1::Observation, ApiError> {
     })
 }
 
-fn fields(visit: &Visit, values: &Params, key: &str, label: &str) -> Markup {
+fn fields(visit: &Visit, values: &Params, key: &str, label: &str) -> Html {
     if !visit.may(v1::Right::Append, visit.boundary()) {
         return html! { p.notice { "Writing needs the permission APPEND in this boundary. Ask an administrator for it." } };
     }

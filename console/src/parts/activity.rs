@@ -1,6 +1,6 @@
 //! Saves, conflicts and latency of the last hour, as bar graphs.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tidemark_proto::{
     ApiError,
     text::figures::grouped,
@@ -13,17 +13,15 @@ use crate::{failure, visit::Visit};
 const HEIGHT: u64 = 48;
 const STEP: usize = 5;
 
-/// Nothing if the visitor may not see it, or the node runs an earlier release.
+/// Nothing if the visitor may not see it.
 pub(crate) async fn of_cluster(visit: &Visit) -> Option<Result<v1::GetActivityResponse, ApiError>> {
     if !visit.is_open() && !visit.is_granted(Right::Observe, "") {
         return None;
     }
-    let answer = visit.call(v1::GetActivityRequest {}).await;
-    Some(answer)
-        .filter(|answer| !answer.as_ref().is_err_and(|error| error.code() == tonic::Code::Unimplemented))
+    Some(visit.call(v1::GetActivityRequest {}).await)
 }
 
-pub(crate) fn graphs(visit: &Visit, answer: Option<Result<v1::GetActivityResponse, ApiError>>) -> Markup {
+pub(crate) fn graphs(visit: &Visit, answer: Option<Result<v1::GetActivityResponse, ApiError>>) -> Html {
     let Some(answer) = answer else { return html! {} };
     failure::part(visit, answer, |activity| {
         let series = |figure: fn(&ActivityMinute) -> u64| Vec::from_iter(activity.minutes.iter().map(figure));
@@ -51,7 +49,7 @@ fn latency(us: u64) -> String {
     }
 }
 
-fn graph(name: &str, headline: &str, values: &[u64], show: fn(u64) -> String) -> Markup {
+fn graph(name: &str, headline: &str, values: &[u64], show: fn(u64) -> String) -> Html {
     let peak = values.iter().copied().max().unwrap_or(0);
     html! {
         figure {

@@ -1,6 +1,6 @@
 //! What the archive can restore, and what each member keeps for it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tidemark_proto::{
     text::{
         archive,
@@ -14,7 +14,7 @@ use super::table::{Table, cells};
 const MEMBERS: Table<3> = Table([("Node", "type"), ("Held log", ""), ("Last error", "text")]);
 
 /// Nothing if the cluster has never started an archive.
-pub(crate) fn section(cluster: &GetClusterInfoResponse, now_ms: u64) -> Markup {
+pub(crate) fn section(cluster: &GetClusterInfoResponse, now_ms: u64) -> Html {
     let Some(status) = &cluster.archive else { return html! {} };
     html! {
         section #archive {
@@ -38,7 +38,7 @@ pub(crate) fn section(cluster: &GetClusterInfoResponse, now_ms: u64) -> Markup {
     }
 }
 
-fn row(member: &MemberInfo) -> [Markup; 3] {
+fn row(member: &MemberInfo) -> [Html; 3] {
     cells![
         { "node " (member.node_id) },
         { (bytes(member.archive_held_bytes)) },

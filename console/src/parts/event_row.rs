@@ -1,6 +1,6 @@
 //! Events as rows of a table, for pages and for the live tail alike.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tidemark_proto::{
     is_json,
     query_text::observed_text,
@@ -48,11 +48,11 @@ impl EventTable {
             .collect()
     }
 
-    pub(crate) fn of(&self, events: &[v1::Event]) -> Markup {
+    pub(crate) fn of(&self, events: &[v1::Event]) -> Html {
         table::around(&self.columns(), "events", events.iter().map(|event| self.row(event)))
     }
 
-    pub(crate) fn row(&self, event: &v1::Event) -> Markup {
+    pub(crate) fn row(&self, event: &v1::Event) -> Html {
         let link = links::event(&self.boundary, event.position.unwrap_or_default());
         let first =
             cells![{ (time::of(event.date_created)) }, { a data-row href=(link) { (event.event_type) } }];
@@ -62,12 +62,12 @@ impl EventTable {
     }
 
     /// A row that stands for events which are not shown.
-    pub(crate) fn gap(&self, link: &str, text: &str) -> Markup {
+    pub(crate) fn gap(&self, link: &str, text: &str) -> Html {
         html! { tr.gap { td colspan=(self.columns().len()) { a href=(link) { (text) } } } }
     }
 }
 
-fn values(event: &v1::Event, field: &str) -> Markup {
+fn values(event: &v1::Event, field: &str) -> Html {
     let data = if is_json(&event.content_type) { String::from_utf8_lossy(&event.data) } else { "".into() };
     let attributes = serde_json::Value::from(attributes_to_json(&event.attributes)).to_string();
     let text = json::values(&[&data, &attributes], field);
@@ -75,7 +75,7 @@ fn values(event: &v1::Event, field: &str) -> Markup {
 }
 
 /// The beginning of the data, on one line.
-pub(crate) fn preview(event: &v1::Event) -> Markup {
+pub(crate) fn preview(event: &v1::Event) -> Html {
     html! {
         @if !event.erasure.is_empty() { span.muted { "some fields are erased " } }
         @if is_json(&event.content_type) {
@@ -87,7 +87,7 @@ pub(crate) fn preview(event: &v1::Event) -> Markup {
 }
 
 /// As [`preview`], and a click shows up to 16 KiB of the data.
-pub(crate) fn expandable(event: &v1::Event) -> Markup {
+pub(crate) fn expandable(event: &v1::Event) -> Html {
     if !is_json(&event.content_type) {
         return preview(event);
     }
@@ -102,7 +102,7 @@ pub(crate) fn expandable(event: &v1::Event) -> Markup {
 }
 
 /// The type and the position of an event, as a link to it.
-pub(crate) fn mention(boundary: &str, event: &v1::Event) -> Markup {
+pub(crate) fn mention(boundary: &str, event: &v1::Event) -> Html {
     html! {
         a href=(links::event(boundary, event.position.unwrap_or_default())) { (event.event_type) }
         " " span.position { (observed_text(event.position.as_ref())) }

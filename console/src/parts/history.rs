@@ -1,7 +1,7 @@
 //! Who changed what: the events of the catalog and of the audit, merged.
 
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use tidemark_proto::{
     ApiError,
@@ -22,7 +22,7 @@ const CHANGES_MAX: u32 = 20;
 const CHANGES: Table<4> = Table([("Time", "when"), ("Who", "text"), ("From", ""), ("Change", "text")]);
 
 /// The latest changes of one boundary, or of everything.
-pub(crate) async fn of(visit: &Visit, boundary: Option<&str>) -> Markup {
+pub(crate) async fn of(visit: &Visit, boundary: Option<&str>) -> Html {
     let named = |field| Vec::from_iter(boundary.map(|name| Tag::new(field, "eq", name)));
     let typed = |name| vec![Tag::new("__eventType", "eq", name)];
     let in_catalog = [named("boundary"), [named("name"), typed("QuotaChanged")].concat()];
@@ -84,7 +84,7 @@ async fn latest(
 }
 
 /// The catalog has the author in the metadata, and the audit in the data.
-fn row(source: &str, event: &v1::Event) -> [Markup; 4] {
+fn row(source: &str, event: &v1::Event) -> [Html; 4] {
     let [data, metadata] =
         [&event.data, &event.metadata].map(|json| serde_json::from_slice::<Value>(json).unwrap_or_default());
     let field = |name: &str| metadata[name].as_str().or(data[name].as_str()).unwrap_or_default();

@@ -1,6 +1,6 @@
 //! Lays out stored JSON. It works on the tokens, because a parser would round numbers and reorder or merge keys.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 /// Characters of a row's preview. A wide screen shows about half of them.
 const PREVIEW_CHARS: usize = 240;
@@ -58,7 +58,7 @@ pub(crate) fn indented(json: &[u8]) -> (String, bool) {
 }
 
 /// As [`indented`]. `link` gets the name and the value of each root field that is no list, object or `null`.
-pub(crate) fn block(json: &[u8], link: impl Fn(&str, &str) -> Option<String>) -> Markup {
+pub(crate) fn block(json: &[u8], link: impl Fn(&str, &str) -> Option<String>) -> Html {
     let text = String::from_utf8_lossy(json);
     let (pieces, is_whole) = pieces(&text);
     let show = |index: usize, Piece { token, depth, .. }: &Piece<'_>| {
@@ -70,7 +70,7 @@ pub(crate) fn block(json: &[u8], link: impl Fn(&str, &str) -> Option<String>) ->
             is_field && !matches!(*token, "{" | "[" | "null") && token.len() <= LINKED_BYTES_MAX;
         match is_searched.then(|| link(&unquoted(pieces[index - 2].token), &unquoted(token))).flatten() {
             Some(link) => html! { a href=(link) title="Find events with this value" { (token) } },
-            None => token.render(),
+            None => token.to_html(),
         }
     };
     html! {

@@ -2,9 +2,9 @@
 
 use axum::{
     http::StatusCode,
-    response::{Html, IntoResponse, Redirect, Response},
+    response::{IntoResponse, Redirect, Response},
 };
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use tidemark_proto::{
     text::figures::duration_ms,
     v1::{NodeState, Right},
@@ -48,7 +48,7 @@ pub(crate) enum Answer {
 
 pub(crate) struct Page {
     title: String,
-    body: Markup,
+    body: Html,
     same: Option<Same>,
     status: StatusCode,
 }
@@ -61,7 +61,8 @@ impl Answer {
     pub(crate) fn into_response(self, visit: &Visit) -> Response {
         match self {
             Self::Page(page) => {
-                (page.status, Html(crate::html::finish(page.render(visit), visit.prefix()))).into_response()
+                (page.status, axum::response::Html(crate::html::finish(page.render(visit), visit.prefix())))
+                    .into_response()
             }
             Self::Other(response) => response,
         }
@@ -75,7 +76,7 @@ impl From<Page> for Answer {
 }
 
 impl Page {
-    pub(crate) fn new(title: impl Into<String>, body: Markup) -> Self {
+    pub(crate) fn new(title: impl Into<String>, body: Html) -> Self {
         Self { title: title.into(), body, same: None, status: StatusCode::OK }
     }
 
@@ -88,7 +89,7 @@ impl Page {
         Self { same: Some(same), ..self }.into()
     }
 
-    fn render(self, visit: &Visit) -> Markup {
+    fn render(self, visit: &Visit) -> Html {
         let boundary = Some(visit.boundary()).filter(|name| !name.is_empty() && visit.caller.is_some());
         html! {
             (DOCTYPE)
@@ -123,7 +124,7 @@ impl Page {
     }
 }
 
-fn header(visit: &Visit) -> Markup {
+fn header(visit: &Visit) -> Html {
     let path = visit.uri.path();
     let current = MENU.iter().rfind(|(_, link)| path.starts_with(link) && path != links::LOGIN);
     html! {
@@ -150,7 +151,7 @@ fn header(visit: &Visit) -> Markup {
     }
 }
 
-fn state(visit: &Visit) -> Markup {
+fn state(visit: &Visit) -> Html {
     let node = &visit.node;
     let what = match (node.state(), node.quorum_contact_ms) {
         (NodeState::Serving | NodeState::Unspecified, _) => return html! {},
@@ -172,7 +173,7 @@ fn state(visit: &Visit) -> Markup {
     }
 }
 
-fn tabs(visit: &Visit, boundary: &str) -> Markup {
+fn tabs(visit: &Visit, boundary: &str) -> Html {
     let offered = TABS
         .iter()
         .filter(|(.., rights)| rights.is_empty() || rights.iter().any(|right| visit.may(*right, boundary)));

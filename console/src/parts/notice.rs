@@ -1,7 +1,7 @@
 //! Says what a form has done, on the page that it redirects to. The address has only a word and a number, so no link can
 //! put its own text on a page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tidemark_proto::text::figures::counted;
 
 use super::layout::Answer;
@@ -48,7 +48,7 @@ impl Change {
     }
 }
 
-pub(super) fn of_change(visit: &Visit) -> Markup {
+pub(super) fn of_change(visit: &Visit) -> Html {
     let events = counted(visit.params.number("n").unwrap_or(0), "event");
     html! {
         @if let Some((_, text)) = TEXTS.iter().find(|(name, _)| *name == visit.params.text("done")) {

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use tidemark_proto::{
     text::{
         figures::{counted, duration_ms},
@@ -33,7 +33,7 @@ pub(crate) struct Problem {
     what: String,
     /// What a user or a program has said about it.
     quoted: String,
-    next: Markup,
+    next: Html,
 }
 
 impl Problem {
@@ -42,16 +42,16 @@ impl Problem {
     }
 }
 
-fn problem(what: String, next: Markup) -> Problem {
+fn problem(what: String, next: Html) -> Problem {
     Problem { severity: Severity::Problem, what, quoted: String::new(), next }
 }
 
-fn warning(what: String, next: Markup) -> Problem {
+fn warning(what: String, next: Html) -> Problem {
     Problem { severity: Severity::Warning, what, quoted: String::new(), next }
 }
 
 /// The worst first; nothing if there is none.
-pub(crate) fn list(mut problems: Vec<Problem>) -> Markup {
+pub(crate) fn list(mut problems: Vec<Problem>) -> Html {
     problems.sort_by_key(|problem| problem.severity);
     html! {
         @if !problems.is_empty() {

@@ -1,6 +1,6 @@
 //! The command and the `curl` that do the same as a page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 use tidemark_proto::text::invisible::affects_neighbours;
 use tidemark_proto::v1::Right;
@@ -46,7 +46,7 @@ impl Same {
         self
     }
 
-    pub(super) fn render(self, visit: &Visit) -> Markup {
+    pub(super) fn render(self, visit: &Visit) -> Html {
         let url = visit.api_url();
         let token = if visit.is_open() && !visit.is_granted(Right::Admin, "") {
             ""
@@ -70,7 +70,7 @@ impl Same {
 }
 
 /// A line for a shell, with a button that copies it.
-pub(crate) fn to_copy(line: &str) -> Markup {
+pub(crate) fn to_copy(line: &str) -> Html {
     html! { div.copy { pre { code { (line) } } button.small type="button" data-copy hidden { "Copy" } } }
 }
 

@@ -21,9 +21,10 @@ use axum::{
     http::Request,
 };
 use tidemark_console::{Api, Credentials, Visitor};
-use tidemark_proto::{ApiError, UnknownCause};
+use tidemark_proto::{ApiError, UnknownCause, v1};
 use tokio::time::{Instant, sleep};
-use tonic::Status;
+use tonic::{Status, server::Grpc};
+use tonic_prost::ProstCodec;
 use tower::{ServiceExt, service_fn};
 
 const HERE: Visitor = Visitor { is_on_loopback: true, is_encrypted: false };
@@ -33,10 +34,17 @@ const HERE: Visitor = Visitor { is_on_loopback: true, is_encrypted: false };
 fn console(method: &'static str, delay: Duration, error: ApiError) -> (Router, Arc<AtomicUsize>) {
     let calls = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&calls);
-    let api = service_fn(move |request: Request<_>| {
+    let api = service_fn(move |request: Request<tonic::body::Body>| {
         let (is_meant, error) = (request.uri().path().contains(method), error.clone());
         counted.fetch_add(is_meant.into(), SeqCst);
         async move {
+            if !is_meant && request.uri().path().ends_with("/GetCaller") {
+                let open = v1::GetCallerResponse { mode: v1::AccessMode::Open.into(), ..Default::default() };
+                let answer = service_fn(|_: tonic::Request<v1::GetCallerRequest>| {
+                    std::future::ready(Ok::<_, Status>(tonic::Response::new(open.clone())))
+                });
+                return Ok(Grpc::new(ProstCodec::default()).unary(answer, request).await);
+            }
             if !is_meant {
                 return Ok(Status::unimplemented("").into_http());
             }

@@ -1,6 +1,6 @@
 //! Reads a subscription in batches of whole saves.
 
-use tidemark_client::{ApiError, Error, Received, Subscription, v1};
+use tidemark_client::{Received, Subscription, v1};
 
 use super::{Batch, Projection, ReadModel, instance::Stop};
 use crate::checkpoint::is_same_log;
@@ -72,13 +72,13 @@ impl<'p, M: ReadModel> Source<'p, M> {
             let is_whole = match received {
                 Received::Event(first) => {
                     self.held.extend([first].into_iter().chain(self.subscription.take_arrived()));
-                    self.ends_save().await?
+                    self.ends_save()
                 }
                 Received::CaughtUp { .. } => {
                     self.has_caught_up = true;
                     true
                 }
-                Received::Heartbeat { .. } => self.held.is_empty() || self.ends_save().await?,
+                _ => self.held.is_empty() || self.ends_save(),
             };
             // Only the new events and the one before them are searched, so a large save takes linear time.
             let last_save = || {
@@ -107,28 +107,8 @@ impl<'p, M: ReadModel> Source<'p, M> {
         Ok(step)
     }
 
-    /// An older node does not say so. Before it has caught up, it will still say that; afterwards it is asked for the next match.
-    async fn ends_save(&mut self) -> Result<bool, Stop> {
-        let (has_more, last) = (self.subscription.has_more(), self.held.last());
-        let Some(last) = last.filter(|_| has_more.is_none() && self.has_caught_up) else {
-            return Ok(has_more == Some(false));
-        };
-        let mut reader = self.projection.client.read_events(v1::ReadEventsRequest {
-            from_position: last.position,
-            count: 2,
-            consistency: Some(v1::ReadConsistency {
-                level: last.position.map(v1::read_consistency::Level::AtLeast),
-            }),
-            ..self.projection.read_request()
-        });
-        loop {
-            match reader.next().await {
-                Ok(Some(next)) if next.position == last.position => {}
-                Ok(next) => return Ok(next.is_none_or(|next| next.write_id != last.write_id)),
-                // A new subscription says when it has caught up.
-                Err(Error::Api(ApiError::PermissionDenied { .. })) => return Err(Stop::StartOver),
-                Err(error) => return Err(error.into()),
-            }
-        }
+    /// Whether the last event that has arrived is the last of its save.
+    fn ends_save(&self) -> bool {
+        self.subscription.has_more() == Some(false)
     }
 }

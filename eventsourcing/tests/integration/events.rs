@@ -107,19 +107,15 @@ fn what_would_be_read_back_as_another_value_is_not_written() {
 }
 
 #[tokio::test]
-async fn a_repeat_gets_the_first_result_also_if_an_earlier_client_has_not_sorted_its_set() {
+async fn a_repeat_gets_the_first_result_in_whatever_order_its_set_iterates() {
     let test = Fixture::start().await;
     let event = Holds::Held { value: HashSet::<u8>::from_iter(0..50) };
-    let unsorted = serde_json::to_value(&event).unwrap()["Held"].to_string();
     let save = |key: &str, event| {
         test.client.save(SaveRequest::new(test.boundary).event(event).idempotency_key(key))
     };
-    save("old", EventToSave::new("Held", unsorted)).await.unwrap();
-    assert!(save("old", event.encode().unwrap()).await.unwrap().already_applied);
     save("new", event.encode().unwrap()).await.unwrap();
     let equal = || Holds::Held { value: HashSet::<u8>::from_iter(0..50) }.encode().unwrap();
     assert!(save("new", equal()).await.unwrap().already_applied);
-    assert_eq!(save("old", equal()).await, Err(tidemark_client::ApiError::IdempotencyKeyReused.into()));
 }
 
 #[tokio::test]

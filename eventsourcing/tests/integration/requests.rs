@@ -223,7 +223,7 @@ async fn each_kind_of_model_has_an_earlier_state_until_retention_removes_it() {
         let Err(CommandError::Failed(DecideError::Client(Error::Api(refusal)))) = state else {
             panic!("{state:?}")
         };
-        assert!(refusal.as_history_removed().is_some(), "{refusal}");
+        assert!(matches!(refusal, ApiError::HistoryRemoved { .. }), "{refusal}");
     }
 }
 

@@ -11,7 +11,8 @@ use futures::{StreamExt, stream};
 use tidemark_client::{
     ApiError, Client, Error, EventToSave, NOTHING, Options, SaveRequest, event_type, tag, v1,
 };
-use tidemark_node::{cli::processes, config::Engine};
+use tidemark_local_cluster as processes;
+use tidemark_node::config::Engine;
 use v1::get_scheduled_outcome_response::Outcome;
 
 use crate::support::{Cluster, PATIENCE, boundary, create, everything, wait_until};

@@ -5,8 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use tidemark_node::lease_holder::AcquireError;
 use tidemark_proto::v1;
+use tidemark_server::lease_holder::AcquireError;
 use tidemark_state_machine::LeaseName;
 
 use crate::support::{Cluster, wait_until};

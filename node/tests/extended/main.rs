@@ -23,7 +23,6 @@ mod moved_members;
 mod nats;
 mod paused;
 mod peer_tls;
-mod public_paths;
 mod rejoin;
 mod relays;
 mod releases;

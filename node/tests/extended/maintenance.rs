@@ -116,7 +116,7 @@ async fn a_slow_subscriber_is_named_and_nodes_that_are_down_are_left_out() {
     shell.ok("tidemark debug bundle; tar -xf tidemark-debug.tar.gz; grep 'cluster.node_id = 3' tidemark-debug/node-3/*.toml").await;
     cluster.stop_node(2).await;
     shell.fails("tidemark cluster drain 2", "only 1 of 3 voters").await;
-    shell.fails("tidemark connections --node 3", "node 3 is down").await;
+    shell.fails("tidemark connections --node 3", "node 3 does not respond").await;
     cluster.stop_node(1).await;
     for command in ["connections", "debug bundle"] {
         shell.ok(&format!("tidemark {command} --json | jq -e '[.unanswered[].node_id] == [2, 3]'")).await;

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use async_nats::jetstream::context::GetStreamErrorKind;
+use async_nats::{ConnectOptions, jetstream::context::GetStreamErrorKind};
 use tempfile::TempDir;
 use tidemark_local_cluster::ReservedPort;
 
@@ -28,6 +28,8 @@ pub struct NatsServer {
     directory: TempDir,
     port: ReservedPort,
     child: Option<Child>,
+    /// What its clients need, if it demands a login or TLS.
+    login: Option<Box<dyn Fn() -> ConnectOptions + Send + Sync>>,
 }
 
 impl NatsServer {
@@ -38,13 +40,29 @@ impl NatsServer {
 
     /// Starts one with a configuration file.
     pub async fn with_config(program: &Path, config: &str) -> Self {
+        let mut server = Self::prepare(program, config);
+        server.start_again().await;
+        server
+    }
+
+    /// Starts one whose clients need `login`. It does not wait for JetStream.
+    pub async fn secured(
+        program: &Path,
+        config: &str,
+        login: impl Fn() -> ConnectOptions + Send + Sync + 'static,
+    ) -> Self {
+        let mut server = Self::prepare(program, config);
+        server.login = Some(Box::new(login));
+        server.start_again().await;
+        server
+    }
+
+    fn prepare(program: &Path, config: &str) -> Self {
         let directory = TempDir::new().expect("a temporary directory");
         std::fs::write(directory.path().join("config"), format!("jetstream: enabled\n{config}"))
             .expect("it is written");
         let port = ReservedPort::new().expect("a port is free");
-        let mut server = Self { program: program.to_owned(), directory, port, child: None };
-        server.start_again().await;
-        server
+        Self { program: program.to_owned(), directory, port, child: None, login: None }
     }
 
     /// Starts a cluster of two, which is the smallest that has JetStream.
@@ -81,7 +99,10 @@ impl NatsServer {
         self.child = Some(child);
         let began = Instant::now();
         loop {
-            if let Ok(client) = async_nats::connect(self.url()).await {
+            if let Ok(client) = self.connect().await {
+                if self.login.is_some() {
+                    return;
+                }
                 // An answer of JetStream, because this stream does not exist.
                 let context = async_nats::jetstream::new(client);
                 let answer = context.get_stream("NONE").await.map_err(|error| error.kind());
@@ -109,7 +130,11 @@ impl NatsServer {
 
     /// A client of it.
     pub async fn client(&self) -> async_nats::Client {
-        async_nats::connect(self.url()).await.expect("it answers")
+        self.connect().await.expect("it answers")
+    }
+
+    async fn connect(&self) -> Result<async_nats::Client, async_nats::ConnectError> {
+        self.login.as_ref().map_or_else(ConnectOptions::new, |login| login()).connect(self.url()).await
     }
 }
 

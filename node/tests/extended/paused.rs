@@ -6,7 +6,7 @@ use futures::future::join_all;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tidemark_client::{Client, Discovery, EventToSave, Options, SaveRequest};
-use tidemark_node::cli::processes::{Cluster, ClusterOptions};
+use tidemark_local_cluster::{Cluster, ClusterOptions};
 use tidemark_proto::v1::{
     self, catch_up_subscribe_to_events_response::Item, event_store_client::EventStoreClient,
     read_consistency::Level, subscriptions_client::SubscriptionsClient,

@@ -4,11 +4,6 @@ use std::{path::Path, time::Duration};
 
 use tempfile::TempDir;
 use tidemark_client::{EventToSave, SaveRequest};
-use tidemark_node::{
-    certificates::Authority,
-    config::{Address, Config},
-    node::{Node, StartError},
-};
 use tidemark_proto::peer::{DescribeRequest, DescribeResponse};
 use tidemark_raft::{
     network::{
@@ -16,6 +11,11 @@ use tidemark_raft::{
         tls::{Certificates, Pem},
     },
     peer::{Lane, PeerAddress, PeerError, Transport},
+};
+use tidemark_server::{
+    certificate_authority::Authority,
+    config::{Address, Config},
+    node::{Node, StartError},
 };
 
 use crate::support::{Cluster, boundary, create, everything, wait_until};

@@ -3,17 +3,14 @@
 mod edges;
 mod intruders;
 mod recovery;
+mod secured;
 
 use std::{path::Path, time::Duration};
 
 use async_nats::jetstream;
 use futures::StreamExt;
 use tidemark_client::{Client, EventToSave, SaveRequest};
-use tidemark_node::{
-    config::Config,
-    node::Node,
-    relay::{MissingStream, RelayMode},
-};
+use tidemark_node::config::{Config, MissingStream, RelayMode};
 use tidemark_proto::v1;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -115,22 +112,6 @@ async fn events_go_into_one_stream_once_and_in_order_whoever_publishes() {
             wait_for_events(&server, (round + 1) * 100).await;
             cluster.start_node(holder as usize - 1).await;
         }
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_embedded_node_relays_over_the_connection_that_it_is_given() {
-    each_server(async |program| {
-        let server = NatsServer::start(program).await;
-        let mut cluster = cluster(1, &server, RelayMode::Event, |config| config.nats.url = None).await;
-        cluster.stop_node(0).await;
-        let node = Node::start_with(cluster.config(0).clone(), Some(server.client().await)).await;
-        cluster.nodes[0] = Some(node.expect("the node starts"));
-        let client = cluster.client(0).await;
-        create(&client, boundary("orders")).await;
-        save(&client, 0..10).await;
-        wait_for_events(&server, 10).await;
     })
     .await;
 }

@@ -1,6 +1,8 @@
 //! What earlier builds stored opens, whole: data directories, backups and exports that their programs wrote
 //! (`scripts/release/release-fixture.sh`), and what their commands printed about them.
 
+mod clusters;
+
 use std::{
     fs,
     io::{Read, Write},
@@ -13,19 +15,25 @@ use std::{
 
 use serde_json::Value;
 use tempfile::TempDir;
+use tidemark_proto::ClusterIdentity;
+use tidemark_state_machine::command::FEATURE_LEVEL_BASELINE;
 
 use crate::support::{PATIENCE, own_host};
 
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// The build whose metrics and interfaces must stay, and not only its data.
+const FIRST_RELEASE: &str = "f54ab516";
+
 /// Programs that wrote fixtures, and whether they had groups, backups, metrics and the like.
-const RELEASES: [(&str, bool); 6] = [
+const RELEASES: [(&str, bool); 7] = [
     ("5b369be", false),
     ("50a98eb", true),
     ("8900afc", true),
     ("2d6b887", true),
     ("588dd32", true),
     ("9813c1de", true),
+    (FIRST_RELEASE, true),
 ];
 
 fn fixtures(release: &str) -> PathBuf {
@@ -130,6 +138,38 @@ impl Node {
         assert_refused(&self.run("put wallet Paid account=a sum:=1"), "Paid");
         assert_refused(&self.run("put wallet Spent amount:=1 --expect none:acount=b"), "acount");
         self.print("put wallet Spent account=b amount:=1 --json --expect none:tenant=t-2");
+
+        // Only a schema that was declared from feature level 30 on binds the events that fit another one.
+        let wider = self.dir.path().join("wider.json");
+        let schema =
+            r#"{"Spent": {"type": "object", "properties": {"amount": {"type": "integer", "minimum": 0}}}}"#;
+        fs::write(&wider, schema).expect("written");
+        self.print(&format!("type declare wallet {} --json", wider.display()));
+        let nothing = self.run("put wallet Spent amount:=0");
+        assert_eq!(nothing.status.success(), self.release != FIRST_RELEASE, "{}: {nothing:?}", self.release);
+    }
+
+    fn continues_held_events_renames_and_order(&self) {
+        assert_eq!(self.print("explain accounts account=a-1 --json")[0]["plans"][0]["holds_events"], true);
+        assert_refused(&self.run("put invoices Invoiced orderId=o-2 --expect none:order=o-2"), "renamed");
+        let next = &self.print("consume parcels --group couriers --limit 1")[0];
+        assert_eq!((&next["event_type"], &next["data"]["parcel"]), (&"Packed".into(), &"p-3".into()));
+    }
+
+    /// Waits for the nonce, which a cluster below feature level 13 gains now.
+    fn identity(&self) -> String {
+        let give_up = Instant::now() + PATIENCE;
+        loop {
+            let status = self.print("cluster status --json").remove(0);
+            assert_eq!(status["feature_level"], FEATURE_LEVEL_BASELINE, "{}", self.release);
+            let identity: ClusterIdentity =
+                status["cluster_identity"].as_str().expect("text").parse().expect("valid");
+            if identity.has_nonce() {
+                return identity.to_string();
+            }
+            assert!(Instant::now() < give_up, "the cluster of {} gains no nonce", self.release);
+            sleep(PAUSE);
+        }
     }
 
     fn continues_retention_and_the_imported_log(&self) {
@@ -273,8 +313,11 @@ fn a_directory_opens(engine: &'static str) {
         }
         node.start();
         node.shows_everything();
-        if has_groups {
+        if release == FIRST_RELEASE {
             node.has_all_metrics();
+        }
+        let identity = node.identity();
+        if has_groups {
             let next = |line: &str| node.print(line)[0]["event_id"].clone();
             assert_eq!(next("consume --boundary orders --group billing --limit 1"), "Placed-11");
             assert_eq!(next("subscribe --boundary orders --name mirror --resume --limit 1"), "Placed-12");
@@ -289,6 +332,10 @@ fn a_directory_opens(engine: &'static str) {
         node.kill();
         node.start();
         node.shows_everything();
+        assert_eq!(node.identity(), identity, "{release}");
+        if release == FIRST_RELEASE {
+            node.continues_held_events_renames_and_order();
+        }
         for boundary in ["orders", "wide", "empty"] {
             assert_eq!(node.last(boundary), "new", "{release}");
         }

@@ -22,8 +22,7 @@ fn event() -> EventToSave {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_trace_is_no_reason_to_refuse_a_save() {
-    let mut cluster = Cluster::start(1, |config| {
-        config.cluster.feature_level = Some(16);
+    let cluster = Cluster::start(1, |config| {
         (config.limits.max_save_bytes, config.limits.max_event_bytes) = (4_096, 1_024);
     })
     .await;
@@ -34,12 +33,7 @@ async fn a_trace_is_no_reason_to_refuse_a_save() {
         let last = client.get_events(everything("b")).await.unwrap().events.pop().unwrap();
         (last.traceparent, last.tracestate)
     };
-    assert_eq!(stored(traced("b", SAMPLED, "")).await, Default::default(), "below its feature level");
-
-    cluster.stop_node(0).await;
-    cluster.config(0).cluster.feature_level = None;
-    cluster.start_node(0).await;
-    wait_until("the level is raised", async || stored(traced("b", SAMPLED, "")).await.0 == SAMPLED).await;
+    assert_eq!(stored(traced("b", SAMPLED, "")).await.0, SAMPLED);
     assert_eq!(stored(traced("b", SAMPLED, &long)).await, (SAMPLED.into(), long.clone()));
     assert_eq!(stored(traced("b", SAMPLED, &format!("{long}x"))).await, (SAMPLED.into(), String::new()));
     for request in [

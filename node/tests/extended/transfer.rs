@@ -7,7 +7,6 @@ use futures::StreamExt;
 use serde_json::Value;
 use tidemark_client::{Client, EventToSave, NOTHING, SaveRequest, tag};
 use tidemark_proto::{ApiError, v1};
-use tidemark_state_machine::command::FEATURE_LEVEL_HELD_EVENTS;
 
 use crate::support::{Cluster, PATIENCE, boundary, create, everything, wait_until};
 
@@ -220,7 +219,7 @@ async fn an_interrupted_import_goes_on_and_a_damaged_one_never_takes_a_request()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_cannot_hold_events_yet_imports_an_ordinary_index() {
+async fn an_imported_index_still_holds_its_events() {
     let source = Cluster::start(1, |_| {}).await;
     let client = source.client(0).await;
     create(&client, boundary("orders")).await;
@@ -231,19 +230,12 @@ async fn a_cluster_that_cannot_hold_events_yet_imports_an_ordinary_index() {
     ok(&source.address(0), &["index", "create", "orders", "held", "--field=number", "--hold-events"]).await;
     ok(&source.address(0), &["export", "--boundary", "orders", "--to", file]).await;
 
-    for (level, holds_events) in [(FEATURE_LEVEL_HELD_EVENTS - 1, false), (FEATURE_LEVEL_HELD_EVENTS, true)] {
-        let target = Cluster::start(1, |config| config.cluster.feature_level = Some(level.into())).await;
-        let client = target.client(0).await;
-        wait_until("the level is agreed", async || {
-            client.cluster_info().await.is_ok_and(|info| info.feature_level == level)
-        })
-        .await;
-        let printed = ok(&target.address(0), &["import", file]).await;
-        assert_eq!(printed.contains("does not hold its events"), !holds_events, "{printed}");
-        let index = client.get_index("orders", "held").await.expect("the index is there");
-        assert_eq!(index.definition.expect("it is described").holds_events, holds_events);
-        assert_eq!(client.get_events(everything("orders")).await.expect("read").events.len(), 1);
-    }
+    let target = Cluster::start(1, |_| {}).await;
+    let client = target.client(0).await;
+    ok(&target.address(0), &["import", file]).await;
+    let index = client.get_index("orders", "held").await.expect("the index is there");
+    assert!(index.definition.expect("it is described").holds_events);
+    assert_eq!(client.get_events(everything("orders")).await.expect("read").events.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -67,7 +67,7 @@ async fn malformed_events_are_refused_with_field_and_reason() {
     ];
     for (index, (data, expected)) in cases.into_iter().enumerate() {
         let error = refused(&client, vec![event(r#"{"ok":true}"#), event(data)]).await;
-        let ApiError::InvalidRequest { field, why } = error else { panic!("{data}: {error:?}") };
+        let ApiError::InvalidRequest { field, why, .. } = error else { panic!("{data}: {error:?}") };
         assert_eq!(field, expected, "{data}");
         assert!(!why.is_empty(), "{data}");
         assert_alive_with(&client, index + 1).await;
@@ -90,7 +90,7 @@ async fn what_is_too_large_names_the_limit() {
     ];
     for (index, (events, expected)) in cases.into_iter().enumerate() {
         let error = refused(&client, events).await;
-        let ApiError::LimitExceeded { limit, maximum, actual, kind } = error else { panic!("{error:?}") };
+        let ApiError::LimitExceeded { limit, maximum, actual, kind, .. } = error else { panic!("{error:?}") };
         assert_eq!((limit.as_str(), kind), (expected, LimitKind::Size));
         assert!(actual > maximum, "{actual} is above {maximum}");
         assert_alive_with(&client, index + 1).await;
@@ -171,7 +171,14 @@ async fn a_context_that_costs_too_much_to_check_names_the_fields_to_index() {
         SaveRequest::new("orders").event(event).observe(tag("order").eq(order), position)
     };
     let expect_refusal = |error: Error, expected: &str| {
-        let Error::Api(ApiError::ScanBudgetExceeded { limit, maximum, index, fields }) = error else {
+        let Error::Api(ApiError::ScanBudgetExceeded {
+            limit,
+            maximum,
+            index,
+            fields,
+            unfinished_index: None,
+        }) = error
+        else {
             panic!("{error:?}")
         };
         assert_eq!((limit.as_str(), maximum, index), (expected, 2_000, 0));

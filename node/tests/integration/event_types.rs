@@ -6,6 +6,7 @@ mod refusals;
 mod renames;
 mod schemas;
 pub mod strict;
+mod warnings;
 
 use serde_json::{Value, json};
 use tidemark_client::{Client, EventToSave, SaveRequest};

@@ -1,15 +1,9 @@
 //! The identity of a cluster: it tells equal configurations apart, and a client stays with it.
 
-use tidemark_client::{
-    ApiError, Client, ClientBuilder, ClusterIdentity, Error, EventToSave, Options, SaveRequest,
-};
+use tidemark_client::{ApiError, Client, ClientBuilder, ClusterIdentity, Error, Options};
 use tidemark_proto::{CLUSTER_IDENTITY_KEY, v1, v1::event_store_client::EventStoreClient};
 
 use crate::support::{Cluster, boundary, create, everything, wait_until};
-
-fn placed() -> SaveRequest {
-    SaveRequest::new("orders").event(EventToSave::new("Placed", "{}"))
-}
 
 async fn reported(cluster: &Cluster, index: usize) -> ClusterIdentity {
     let info = cluster.client(index).await.server_info().await.expect("the node responds");
@@ -45,7 +39,7 @@ async fn a_cluster_that_is_created_anew_has_another_identity_and_only_a_strict_c
         (Some(second), cluster_id)
     );
     let strict = ClientBuilder::new(options).cluster_identity(first).connect().await;
-    assert_eq!(strict.unwrap_err(), Error::Api(ApiError::other_cluster(second)));
+    assert_eq!(strict.unwrap_err(), Error::Api(ApiError::OtherCluster { found: second }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,31 +61,11 @@ async fn a_call_for_another_cluster_does_nothing() {
     };
     let (text, zeros) = (own.to_string(), "0".repeat(32));
     for other in [zeros.clone(), format!("{}-{}", &text[..32], &zeros[..16])] {
-        assert_eq!(save_for(&other).await.unwrap_err(), ApiError::other_cluster(own));
+        assert_eq!(save_for(&other).await.unwrap_err(), ApiError::OtherCluster { found: own });
     }
     assert_eq!(save_for("production").await.unwrap_err().field(), Some("cluster_identity"));
     assert!(client.get_events(everything("orders")).await.unwrap().events.is_empty());
     for meant in [&text, &text[..32]] {
         save_for(meant).await.unwrap();
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_upgraded_cluster_gains_a_nonce_once_and_keeps_its_clients() {
-    let mut cluster = Cluster::start(1, |config| config.cluster.feature_level = Some(12)).await;
-    let before = reported(&cluster, 0).await;
-    let options = Options::new([cluster.address(0)]);
-    let strict = ClientBuilder::new(options).cluster_identity(before).connect().await.unwrap();
-    create(&strict, boundary("orders")).await;
-    assert!(!reported(&cluster, 0).await.has_nonce());
-
-    cluster.config(0).cluster.feature_level = None;
-    let mut identities = Vec::new();
-    for _ in 0..2 {
-        cluster.stop_node(0).await;
-        cluster.start_node(0).await;
-        strict.save(placed()).await.unwrap();
-        identities.push(with_nonce(&cluster, 0).await);
-    }
-    assert!(before.matches(identities[0]) && identities[0] == identities[1]);
 }

@@ -11,7 +11,7 @@ mod vectors;
 
 use std::collections::BTreeSet;
 
-use tidemark_client::{Client, Error, EventToSave, NOTHING, QueryTextError, SaveRequest};
+use tidemark_client::{Client, Error, EventToSave, NOTHING, SaveRequest};
 use tidemark_node::config::Engine;
 use tidemark_proto::v1;
 use vectors::{Case, Place, SetEvent};
@@ -67,9 +67,10 @@ async fn check(client: &Client, boundary: &str, case: &Case) -> bool {
         (Ok(read), None) => read.events,
         // An empty text is no text.
         (Err(_), Some(_)) if case.text.is_empty() => return false,
-        (Err(Error::Api(refused)), Some(Place { at, kind })) => {
-            let mistake =
-                QueryTextError::of_refusal(&refused).unwrap_or_else(|| panic!("{}: {refused}", case.text));
+        (
+            Err(Error::Api(tidemark_client::ApiError::InvalidRequest { mistake: Some(mistake), .. })),
+            Some(Place { at, kind }),
+        ) => {
             assert_eq!((mistake.at, mistake.kind.as_str()), (*at, &**kind), "{}", case.text);
             return false;
         }

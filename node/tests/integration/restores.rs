@@ -1,7 +1,7 @@
 //! After a restore, a save that depended on a lost event once committed, and a subscriber continued without an error.
 
 use serde_json::{Value, json};
-use tidemark_client::{Client, Error, EventToSave, Received, SaveRequest, event_type};
+use tidemark_client::{ApiError, Client, Error, EventToSave, Received, SaveRequest, event_type};
 use tidemark_node::node::{force_new, restore};
 use tidemark_proto::{query_text::parse_position, v1};
 use tidemark_raft::backup::Reader;
@@ -73,7 +73,7 @@ impl<'a> Site<'a> {
         };
         match self.client.subscribe(request).next().await {
             Ok(_) => None,
-            Err(Error::Api(error)) => error.as_history_lost().expect("it is lost").last_position,
+            Err(Error::Api(ApiError::HistoryLost { last_position, .. })) => Some(last_position),
             Err(error) => panic!("{error}"),
         }
     }
@@ -118,10 +118,7 @@ async fn every_request_with_a_lost_position_is_refused_and_one_that_survived_goe
     new.is_lost(&format!("read bank --from {first_lost}")).await;
     let position = parse_position(&lost).unwrap();
     let committed = new.client.commit_position("bank", "ledger", position).await;
-    assert!(
-        matches!(&committed, Err(Error::Api(error)) if error.as_history_lost().is_some()),
-        "{committed:?}"
-    );
+    assert!(matches!(&committed, Err(Error::Api(ApiError::HistoryLost { .. }))), "{committed:?}");
     let from =
         json!({"commitPosition": position.commit_position, "preparePosition": position.prepare_position});
     let api = http::Api::at(&new.cluster.address(2));
@@ -276,7 +273,7 @@ async fn a_running_subscriber_is_refused_only_if_it_has_got_a_lost_event() {
 
     let [unaffected, affected] = &mut subscriptions;
     assert!(matches!(unaffected.next().await.unwrap(), Received::Event(event) if event.position == next));
-    assert!(matches!(affected.next().await, Err(Error::Api(error)) if error.as_history_lost().is_some()));
+    assert!(matches!(affected.next().await, Err(Error::Api(ApiError::HistoryLost { .. }))));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -251,7 +251,10 @@ async fn a_stream_that_the_cut_overtakes_ends_with_an_error() {
         of_page,
         of_count.await.unwrap_err(),
     ] {
-        assert_eq!(error.as_history_removed(), Some(v1::HistoryRemoved { removed_to }), "{error}");
+        assert!(
+            matches!(error, ApiError::HistoryRemoved { removed_to: cut, .. } if cut == removed_to),
+            "{error}"
+        );
     }
 }
 

@@ -53,7 +53,7 @@ async fn until_caught_up(subscription: &mut Subscription) -> Vec<usize> {
         match received(subscription).await.expect("it goes on") {
             Received::Event(event) => numbers.push(event.event_id.parse().expect("a number")),
             Received::CaughtUp { .. } => return numbers,
-            Received::Heartbeat { .. } => {}
+            _ => {}
         }
     }
 }

@@ -37,34 +37,6 @@ const SECRETS: [&str; 4] = [
     ".tidemark.v1.IssueTokenResponse",
 ];
 
-/// Methods that services got after they were published.
-const LATER_METHODS: [&str; 22] = [
-    "change_boundary",
-    "change_group",
-    "change_group_query",
-    "count_events",
-    "delete_position",
-    "drain",
-    "flush_archive",
-    "get_activity",
-    "get_dependents",
-    "get_diagnostics",
-    "get_node_state",
-    "get_write_result",
-    "list_connections",
-    "list_holds",
-    "repair_archive",
-    "rewind_group",
-    "rewind_position",
-    "scrub",
-    "scrub_archive",
-    "skip_backlog",
-    "start_archive",
-    "stop_archive",
-];
-
-const LATER_PEER_METHODS: [&str; 3] = ["administer", "offer_files", "probe"];
-
 fn main() -> Result<(), Box<dyn Error>> {
     let mut directories = env::args_os().skip(1).map(PathBuf::from);
     let out = directories.next().ok_or("usage: tidemark-proto-generator DIRECTORY [DIRECTORY_FOR_ORISUN]")?;
@@ -180,17 +152,12 @@ fn services(out: &Path, files: &FileDescriptorSet) -> Result<(), Box<dyn Error>>
         .bytes(".")
         .skip_debug(SECRETS)
         .message_attribute(".tidemark.v1.Position", "#[derive(PartialOrd, Ord)]")
-        // prost omits them beside a list of messages, which these two got after they were published (ADR 027).
-        .message_attribute(".tidemark.v1.GetServerInfoResponse", "#[derive(Eq, Hash)]")
-        .message_attribute(".tidemark.v1.ListScheduledRequest", "#[derive(Eq, Hash)]")
-        // The list of the second is in its query.
+        // prost omits them beside a list of messages, but queries serve as keys of maps.
         .message_attribute(".tidemark.v1.Query", "#[derive(Eq, Hash)]")
         .message_attribute(".tidemark.v1.Criterion", "#[derive(Eq, Hash)]")
         .extern_path(".tidemark.v1.EventBatch", "crate::v1::EventBatch")
         .out_dir(directory(out, "api")?)
         .compile_fds(select(files, &api))?;
-    default_later_methods(&out.join("api/tidemark.v1.rs"), &LATER_METHODS)?;
-    default_later_methods(&out.join("peer_service/tidemark.peer.v1.rs"), &LATER_PEER_METHODS)?;
     fs::write(out.join("api/unary.rs"), unary_requests(&select(files, &API)))?;
     write_descriptors(out, select(files, &api))
 }
@@ -209,17 +176,4 @@ fn unary_requests(files: &FileDescriptorSet) -> String {
         }
     }
     code
-}
-
-/// Gives these methods of the server traits a body that answers `UNIMPLEMENTED`, so that programs which implement a trait still
-/// compile. The generator's own option for this would change the types of all streams.
-fn default_later_methods(generated: &Path, methods: &[&str]) -> Result<(), Box<dyn Error>> {
-    let mut code = fs::read_to_string(generated)?;
-    for method in methods {
-        // That of the client is `pub`.
-        let start = code.find(&format!("  async fn {method}(")).ok_or(format!("no trait has {method}"))?;
-        let end = start + code[start..].find(';').ok_or(format!("{method} has no end"))?;
-        code.replace_range(end..=end, r#" { drop(request); Err(tonic::Status::unimplemented("")) }"#);
-    }
-    Ok(fs::write(generated, code)?)
 }

@@ -2,10 +2,7 @@
 
 use std::fmt;
 
-use crate::{
-    ApiError,
-    markers::{QUERY_PLACE, QUERY_SUGGESTION},
-};
+use crate::{ApiError, v1};
 
 /// Where people find the grammar.
 pub const GRAMMAR: &str = "docs/reference/queries.md has the grammar";
@@ -24,6 +21,28 @@ pub struct QueryTextError {
     pub why: String,
     /// A query that may have been meant.
     pub instead: Option<String>,
+}
+
+/// The mistake for which a node has refused a query text ([`ApiError::InvalidRequest`]).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QueryMistake {
+    /// What kind of mistake it is.
+    pub kind: QueryTextErrorKind,
+    /// Characters (Unicode code points) before the place of the mistake.
+    pub at: usize,
+    /// A query that may have been meant; none if there is none, or if it is long.
+    pub instead: Option<String>,
+}
+
+impl QueryMistake {
+    /// Reads the mistake from the detail of an error, unless it has none, or one of a kind that this release does not know.
+    pub(crate) fn of(detail: &v1::InvalidArgument) -> Option<Self> {
+        Some(Self {
+            kind: QueryTextErrorKind::ALL.into_iter().find(|known| known.as_str() == detail.kind)?,
+            at: detail.at?.try_into().ok()?,
+            instead: Some(detail.instead.clone()).filter(|query| !query.is_empty()),
+        })
+    }
 }
 
 /// Kinds of mistakes.
@@ -100,26 +119,12 @@ impl QueryTextError {
     pub fn refusal(self, field: &str) -> ApiError {
         let Self { kind, at, why, instead } = self;
         let instead = instead.filter(|query| query.len() + why.len() <= SUGGESTION_BYTES_MAX);
-        let write = instead.map(|query| format!("{QUERY_SUGGESTION}{query}")).unwrap_or_default();
-        ApiError::invalid(
-            field,
-            format!("{why}{QUERY_PLACE}{}, {}; {GRAMMAR}){write}", at + 1, kind.as_str()),
-        )
-    }
-
-    /// The mistake for which a node has refused a query text; nothing for any other error. It is read from the error's text,
-    /// because a new variant of [`ApiError`] would break programs that match all of them.
-    pub fn of_refusal(error: &ApiError) -> Option<Self> {
-        let ApiError::InvalidRequest { field, why } = error else { return None };
-        let (why, rest) = why.split_once(QUERY_PLACE).filter(|_| field.ends_with(".text"))?;
-        let (character, rest) = rest.split_once(", ")?;
-        let (kind, rest) = rest.split_once("; ")?;
-        Some(Self {
-            kind: QueryTextErrorKind::ALL.into_iter().find(|known| known.as_str() == kind)?,
-            at: character.parse::<usize>().ok()?.checked_sub(1)?,
-            why: why.to_owned(),
-            instead: rest.split_once(QUERY_SUGGESTION).map(|(_, query)| query.to_owned()),
-        })
+        let write = instead.as_ref().map(|query| format!("; write: {query}")).unwrap_or_default();
+        ApiError::InvalidRequest {
+            field: field.to_owned(),
+            why: format!("{why} (character {}, {}; {GRAMMAR}){write}", at + 1, kind.as_str()),
+            mistake: Some(Box::new(QueryMistake { kind, at, instead })),
+        }
     }
 
     /// Shows `text` with a mark under the mistake. The query starts after the first `before` characters of `text`.

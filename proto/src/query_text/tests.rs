@@ -146,7 +146,11 @@ fn a_mistake_reaches_clients_in_its_parts() {
         };
         assert_eq!((invalid.at, &*invalid.kind), (Some(mistake.at as u32), mistake.kind.as_str()));
         assert_eq!(invalid.instead, mistake.instead.clone().unwrap_or_default());
-        assert_eq!(super::QueryTextError::of_refusal(&sent.into()), Some(mistake));
+        let crate::ApiError::InvalidRequest { mistake: received, .. } = sent.into() else {
+            panic!("{mistake}")
+        };
+        let super::QueryTextError { kind, at, instead, .. } = mistake;
+        assert_eq!(received.as_deref(), Some(&super::QueryMistake { kind, at, instead }));
     }
 }
 

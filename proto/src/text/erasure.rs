@@ -3,7 +3,7 @@
 use super::figures::counted;
 use crate::{
     query_text::{parse_field, parse_query},
-    v1::{Erasure, ErasureReport, ErasureState},
+    v1::{Erasure, ErasureReport, ErasureState, Warning, WarningCode},
 };
 
 /// How far it is.
@@ -26,16 +26,19 @@ pub fn fields(erasure: &Erasure) -> String {
     Vec::from_iter(erasure.fields.iter().cloned().chain(others)).join(", ")
 }
 
-/// Sentences about the parts of an erasure that find nothing, which may be misspelt. `fields` are those of its request.
-pub fn misses(fields: &[String], report: &ErasureReport) -> Vec<String> {
+/// Warns of the parts of an erasure that find nothing, which may be misspelt. `fields` are those of its request.
+pub fn misses(fields: &[String], report: &ErasureReport) -> Vec<Warning> {
     if report.matches == 0 {
-        return vec!["no event matches the query".to_owned()];
+        return vec![Warning::new(WarningCode::NoMatch, "no event matches the query")];
     }
     if report.removed.is_empty() {
         let events = counted(report.matches, "matching event");
         let names =
             if fields.is_empty() { String::new() } else { format!(": none has {}", fields.join(", ")) };
-        return vec![format!("found nothing to remove in {events}{names}")];
+        return vec![Warning::new(
+            WarningCode::NothingToRemove,
+            format!("found nothing to remove in {events}{names}"),
+        )];
     }
     // The report has quotes around the same names as a query.
     let name_in = |text: &str| name_and_prefix(text.trim()).map(|(name, _)| name);
@@ -51,7 +54,10 @@ pub fn misses(fields: &[String], report: &ErasureReport) -> Vec<String> {
     fields
         .iter()
         .filter(is_unseen)
-        .map(|name| format!("no matching event has the field {name}{under}"))
+        .map(|name| {
+            Warning::new(WarningCode::FieldNotFound, format!("no matching event has the field {name}{under}"))
+                .about(name)
+        })
         .collect()
 }
 
@@ -78,8 +84,11 @@ mod tests {
             ErasureReport { matches: 1, removed: vec![Default::default()], ..Default::default() };
         report.removed[0].name = r#""e mail""#.to_owned();
         let fields = [r#""e mail""#, r#""_mail"^=a"#, "phone", "@metadata"].map(str::to_owned);
+        let found = misses(&fields, &report);
+        let subjects = Vec::from_iter(found.iter().map(|warning| (warning.code(), &warning.subject)));
+        assert_eq!(subjects, [&fields[1], &fields[2]].map(|field| (WarningCode::FieldNotFound, field)));
         assert_eq!(
-            misses(&fields, &report),
+            Warning::messages(&found),
             [r#"no matching event has the field "_mail"^=a"#, "no matching event has the field phone"]
         );
     }

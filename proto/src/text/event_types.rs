@@ -3,9 +3,6 @@
 use super::figures::{counted, grouped};
 use crate::v1;
 
-/// For a node that lacks the service.
-pub const NEEDS_UPGRADE: &str = "this node is too old for event types: upgrade it, or connect to another one";
-
 /// The JSON types of a field among `events` events: `string`, `string (in 61 %)`, or `number (97,309) or string (1)`.
 pub fn json_types(field: &v1::FieldSummary, events: u64) -> String {
     let mut kinds = vec![

@@ -21,14 +21,7 @@ pub fn grouped(number: u64) -> String {
 
 /// `3.4 MiB`.
 pub fn bytes(number: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
-    let mut value = number as f64;
-    let mut unit = 0;
-    while value >= 1024.0 && unit + 1 < UNITS.len() {
-        value /= 1024.0;
-        unit += 1;
-    }
-    if unit == 0 { format!("{number} B") } else { format!("{value:.1} {}", UNITS[unit]) }
+    bytesize::ByteSize::b(number).display().iec().to_string()
 }
 
 /// `1d 2h`, `3h 4m`, `5m 6s`, `7s`: the two largest units.

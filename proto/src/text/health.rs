@@ -6,6 +6,7 @@ mod tests;
 
 use super::figures::{bytes, counted, duration_ms, grouped};
 use crate::{
+    FEATURE_LEVEL_BASELINE,
     peer::DiskSpace,
     query_text::observed_text,
     v1::{CostlyCondition, GetClusterInfoResponse, Group, GroupDefinition, MemberInfo, Role, Subscription},
@@ -370,7 +371,7 @@ fn snapshot_news(member: &MemberInfo) -> String {
 }
 
 /// Whether a member lags in applying or in receiving. Members answer at different moments, so under load a count of entries proves
-/// little. It decides only if the leader, being of an earlier release, does not date the lag.
+/// little. It decides only if the leader has not dated the lag.
 fn lag(member: &MemberInfo, leader: &MemberInfo) -> Option<Problem> {
     let id = member.node_id;
     let progress = member.replication.as_ref();
@@ -514,9 +515,23 @@ fn costly(condition: &CostlyCondition) -> Problem {
 }
 
 fn unfinished_upgrade(cluster: &GetClusterInfoResponse) -> Option<Problem> {
+    let below = |level: u32| {
+        let members =
+            cluster.members.iter().filter(|member| member.reachable && member.feature_level < level);
+        Vec::from_iter(members.map(|member| member.node_id.to_string())).join(", ")
+    };
+    let too_old = below(FEATURE_LEVEL_BASELINE);
+    if !too_old.is_empty() {
+        return Some(Problem::new(
+            Severity::Problem,
+            format!(
+                "node {too_old} cannot run beside this release, which needs feature level {FEATURE_LEVEL_BASELINE}"
+            ),
+            "Take a backup, stop all members, remove `cluster.feature_level`, and start them with this release.",
+        ));
+    }
     let newest = cluster.members.iter().map(|member| member.feature_level).max()?;
-    let outdated = cluster.members.iter().filter(|member| member.reachable && member.feature_level < newest);
-    let outdated = Vec::from_iter(outdated.map(|member| member.node_id.to_string())).join(", ");
+    let outdated = below(newest);
     let what = format!("what is new in feature level {newest} waits for the upgrade of node {outdated}");
     (!outdated.is_empty()).then(|| Problem::new(Severity::Warning, what, "Upgrade one node at a time."))
 }

@@ -9,9 +9,9 @@ use crate::v1::{BoundaryStatistics, QuotaUse};
 /// From this share on, status warns.
 const FILLING_PERCENT: u64 = 90;
 
-/// What counts against the storage quota. A node of an earlier release reports only the size of the events.
+/// What counts against the storage quota.
 pub fn used_bytes(statistics: &BoundaryStatistics) -> u64 {
-    statistics.quota_bytes.max(statistics.bytes)
+    statistics.quota_bytes
 }
 
 /// The share that is used, which may exceed 100.

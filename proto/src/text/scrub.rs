@@ -14,7 +14,7 @@ pub const OVERTAKEN: &str = "could not keep up";
 /// Begins the activity of a member that could not read or write its database.
 pub const FAILED: &str = "failed";
 
-/// How the activities begin that do not end by themselves. Members of earlier releases send the same words, so they cannot change.
+/// How the activities begin that do not end by themselves. Members of other releases send the same words, so they cannot change.
 const BLOCKED: [&str; 4] = [WAITS_FOR_DISK, KEEPS_LOG, OVERTAKEN, FAILED];
 
 /// The members that the requested scrub waits for, and what they do; nothing if none is requested.

@@ -7,7 +7,7 @@ use tidemark_proto::{
     record::ArchiveBase,
     text::{archive as text, figures::duration_ms, times::moment},
 };
-use tidemark_state_machine::command::FEATURE_LEVEL;
+use tidemark_state_machine::command::FEATURE_LEVEL_MAX;
 use tidemark_storage::Db;
 use tokio::time::Instant;
 
@@ -108,7 +108,7 @@ impl Plan {
 
     /// Fills the empty `db` with the state at the point. Blocks on disk.
     pub async fn run(&self, db: Arc<dyn Db>, report: &(dyn Fn(Progress) + Sync)) -> Result<Replay> {
-        self.run_at_level(db, FEATURE_LEVEL, report).await
+        self.run_at_level(db, FEATURE_LEVEL_MAX, report).await
     }
 
     pub(super) async fn run_at_level(

@@ -9,7 +9,7 @@ use tidemark_proto::record::{ArchiveCursor, ArchivePromotion, ArchiveTimeline, S
 use tidemark_state_machine::{
     Fault,
     catalog::archive::{self, ArchiveRow, ArchiveState},
-    command::FEATURE_LEVEL,
+    command::FEATURE_LEVEL_MAX,
 };
 use tidemark_storage::{Batch, Db, Durability, tables};
 use tokio::time::Instant;
@@ -133,8 +133,8 @@ impl Standby {
     /// Makes the state of a stopped standby that of a new cluster, without the archive. It can be repeated after a crash.
     pub fn force_new(target: &Target) -> Result<ForceNewReport> {
         let (databases, dir) = (target.open_databases()?, &target.data_dir);
-        let mut replay =
-            resume(&databases, FEATURE_LEVEL)?.ok_or_else(|| StartError::NothingHeld { dir: dir.clone() })?;
+        let mut replay = resume(&databases, FEATURE_LEVEL_MAX)?
+            .ok_or_else(|| StartError::NothingHeld { dir: dir.clone() })?;
         let file = read_standby_file(dir)?.unwrap_or_default();
         if replay.cursor.promoted.is_empty() {
             replay.finish_scrub(&databases, false)?;

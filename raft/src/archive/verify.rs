@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use futures::{StreamExt, stream};
 use tidemark_proto::record::ArchiveBase;
-use tidemark_state_machine::{StateDigest, command::FEATURE_LEVEL};
+use tidemark_state_machine::{StateDigest, command::FEATURE_LEVEL_MAX};
 use tidemark_storage::Db;
 
 use self::bases::CheckedBases;
@@ -137,7 +137,7 @@ impl Archive {
             let step = async {
                 let mut replay = match state {
                     Some(replay) => replay,
-                    None => Replay::load(self, tip, base, new_database()?, FEATURE_LEVEL).await?,
+                    None => Replay::load(self, tip, base, new_database()?, FEATURE_LEVEL_MAX).await?,
                 };
                 replay
                     .run(

@@ -85,7 +85,7 @@ impl Digests {
         }));
     }
 
-    /// The digest of command `digest_id`, the entry at `index` of the log; zero if that is not known.
+    /// The digest of command `digest_id`, the entry at `index` of the log.
     ///
     /// # Errors
     ///
@@ -139,7 +139,6 @@ mod tests {
         assert!(matches!(answer, Err(PeerError::Unavailable(_))), "{answer:?}");
         assert_eq!(begun.elapsed(), Duration::from_secs(1));
         assert_eq!(digests.wait(3, 13, LONG).await, Err(PeerError::TimedOut), "an entry still to come");
-        assert_eq!(digests.wait(3, 0, LONG).await, Err(PeerError::TimedOut), "an older node names no entry");
     }
 
     #[tokio::test(start_paused = true)]

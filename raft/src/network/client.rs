@@ -298,7 +298,7 @@ impl<RT: AsyncRuntime> Connection<RT> {
         replica
             .check_has_acknowledged(&answer, sent)
             .map_err(|error| self.failed(RPCTypes::AppendEntries, error, Duration::ZERO))?;
-        traffic.learn(answer.received, self.shared.control_timeout);
+        traffic.learn(answer.received.unwrap_or_default(), self.shared.control_timeout);
         if let Some(mut follower) = replication.follower(replica.term, self.target) {
             follower.answered_heartbeat(sent_at.elapsed(), &answer);
         }

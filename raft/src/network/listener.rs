@@ -5,7 +5,7 @@ mod connection;
 use std::{io, net::SocketAddr, sync::Arc, task::Poll, time::Duration};
 
 use futures::{Stream, TryStreamExt};
-use tidemark_proto::{ApiError, LimitKind};
+use tidemark_proto::ApiError;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::Semaphore,
@@ -120,7 +120,7 @@ impl Listener {
 
     fn refuse(&mut self, stream: TcpStream) {
         let (limit, maximum) = ("connections".to_owned(), self.maximum as u64);
-        let error = ApiError::LimitExceeded { limit, maximum, actual: maximum + 1, kind: LimitKind::Queue };
+        let error = ApiError::full(limit, maximum, maximum + 1);
         self.warn(&error);
         let Ok(permit) = Arc::clone(&self.refusals).try_acquire_owned() else { return };
         tokio::spawn(tokio::time::timeout(

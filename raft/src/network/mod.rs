@@ -23,9 +23,3 @@ pub mod watchdog;
 
 pub(crate) use client::Network;
 pub use handshake::FROM_ADDRESS;
-
-#[doc(hidden)]
-pub use crate::{
-    peer::{Lane, Peer, PeerAddress, PeerError, Stream, Transport},
-    stores::{StoreId, Stores},
-};

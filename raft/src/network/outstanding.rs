@@ -13,7 +13,10 @@ use parking_lot::Mutex;
 use tidemark_state_machine::seeded;
 use tokio::time::{Instant, timeout};
 
-use super::{messages, traffic::MemberTraffic};
+use super::{
+    messages,
+    traffic::{MemberTraffic, STANDSTILL_MAX},
+};
 use crate::peer::{Lane, PeerError};
 
 /// How often a stream that waits for a response checks whether its bytes arrive.
@@ -78,7 +81,7 @@ impl Outstanding {
             if has_moved || self.is_empty() {
                 moved_at = Instant::now();
                 received_then = Some(received);
-            } else if moved_at.elapsed() >= report.standstill_max() {
+            } else if moved_at.elapsed() >= STANDSTILL_MAX {
                 return Some(Err(PeerError::TimedOut));
             }
         }

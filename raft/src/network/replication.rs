@@ -34,7 +34,7 @@ const GAPS: u32 = 3;
 struct Heartbeat {
     at: Instant,
     round_trip: Duration,
-    /// The bytes of entries and snapshots that the member had received, unless it is of an earlier release.
+    /// The bytes of entries and snapshots that the member had received.
     received: Option<u64>,
 }
 

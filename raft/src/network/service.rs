@@ -18,7 +18,6 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use tidemark_proto::peer;
-use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -43,11 +42,6 @@ use crate::{
     stores::{StoreId, Stores},
     types::{NodeId, Types, Vote},
 };
-
-#[doc(hidden)]
-pub use CallStart as Asked;
-#[doc(hidden)]
-pub use PeerHandler as Upcalls;
 
 /// What the node answers itself.
 #[async_trait]
@@ -202,9 +196,8 @@ impl Contacts {
         clocks
     }
 
-    /// Releases that do not say what they support send 0.
     pub(crate) fn learn_feature_level(&self, node: NodeId, level: u32) {
-        self.feature_levels.lock().insert(node, level.max(FEATURE_LEVEL_COMMON));
+        self.feature_levels.lock().insert(node, level);
     }
 
     /// The newest feature level of commands that `node` can apply, as it said in its latest answer to this member; nothing
@@ -386,12 +379,9 @@ impl<RT: AsyncRuntime> Peer for Service<RT> {
         let peer::AppendEntriesRequest { received, patience_ms, commit_wait_ms, .. } = request;
         let request = Self::read_request(&self.contacts, request)?;
         let vote = request.vote;
-        // An earlier release does not say whether it commits, so its heartbeats count as a yes.
-        let is_of_earlier_release = received.is_none() && request.leader_commit.is_some();
-        let commit_wait_ms = commit_wait_ms.or(is_of_earlier_release.then_some(0));
         let traffic = self.contacts.traffic.with(vote.leader_id().voted_for);
-        // The rounds of the read barrier carry neither.
-        if received.is_some() || is_of_earlier_release {
+        // The rounds of the read barrier carry no counts.
+        if let Some(received) = received {
             traffic.learn(received, Duration::from_millis(self.raft.config().election_timeout_max));
         }
         let answering = Answering::begin(&self.contacts);

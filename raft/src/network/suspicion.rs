@@ -17,7 +17,7 @@ pub(crate) struct Suspicion {
     pub(crate) stance: Mutex<Stance>,
     /// The stance rests on the leader's silence alone, so its next message voids it.
     pub(crate) rests_on_silence: AtomicBool,
-    /// The latest leader that has said how long it may be silent, and that time. One of an earlier release does not say it.
+    /// The latest leader that has said how long it may be silent, and that time.
     pub(crate) announced: Mutex<Option<(Vote, Duration)>>,
     /// The leader sends no heartbeat while it waits for this member's response to the last one.
     pub(crate) unanswered_heartbeats: AtomicU32,

@@ -22,9 +22,6 @@ use crate::{peer::Lane, types::NodeId};
 /// packet size, and TCP as long again as an outage has lasted.
 pub const STANDSTILL_MAX: Duration = Duration::from_secs(8);
 
-/// The same for a member of an earlier release, which reports no counts. Only its responses show that a transfer moves.
-const UNCOUNTED_STANDSTILL_MAX: Duration = Duration::from_secs(60);
-
 /// What a member knows about the bytes between it and the others. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Traffic(Arc<Mutex<BTreeMap<NodeId, Arc<MemberTraffic>>>>);
@@ -60,7 +57,7 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// The bytes that it has received from this member on `lane`; 0 if it does not count them.
+    /// The bytes that it has received from this member on `lane`; 0 before its first report.
     pub(super) fn received(&self, lane: Lane) -> u64 {
         let received = self.received.unwrap_or_default();
         match lane {
@@ -69,12 +66,6 @@ impl Report {
             Lane::Forward => received.forward,
             Lane::Control | Lane::Consume | Lane::Status => 0,
         }
-    }
-
-    /// How long a transfer to it may show no sign of moving.
-    pub(super) fn standstill_max(&self) -> Duration {
-        let is_uncounted = self.at.is_some() && self.received.is_none();
-        if is_uncounted { UNCOUNTED_STANDSTILL_MAX } else { STANDSTILL_MAX }
     }
 }
 
@@ -93,7 +84,7 @@ pub struct Forwarded {
 }
 
 impl MemberTraffic {
-    /// The other member's latest report on forwarded requests. Nothing if it is of an earlier release, or has sent none.
+    /// The other member's latest report on forwarded requests. Nothing if it has sent none.
     pub fn forwarded(&self) -> Option<Forwarded> {
         let report = self.report();
         let ReceivedBytes { forward: bytes, last_request_id, .. } = report.received?;
@@ -139,11 +130,11 @@ impl MemberTraffic {
     }
 
     /// Takes over the counts of the other member. A gap of more than `gap_max` since its last ones is an interruption.
-    pub(super) fn learn(&self, received: Option<ReceivedBytes>, gap_max: Duration) {
+    pub(super) fn learn(&self, received: ReceivedBytes, gap_max: Duration) {
         let mut report = self.report.lock();
         let was_interrupted = report.at.is_none_or(|at| at.elapsed() > gap_max);
         let resumptions = report.resumptions + u64::from(was_interrupted);
-        *report = Report { at: Some(Instant::now()), received, resumptions };
+        *report = Report { at: Some(Instant::now()), received: Some(received), resumptions };
     }
 
     /// Notes an interruption that was too short to show in the heartbeats.

@@ -29,9 +29,6 @@ use crate::{
     types::{LogId, StoredMembership, Vote},
 };
 
-#[doc(hidden)]
-pub use RateLimit as Pace;
-
 /// Version of the stream's format.
 pub(crate) const FORMAT_VERSION: u32 = 1;
 

@@ -187,7 +187,6 @@ impl Receiver {
             fresh.db.expect_state(feature_level, event_bytes).map(|()| fresh)
         };
         let database = environment.blocking(create).await.map_err(storage)?;
-        // An earlier release does not say how many events it sends.
         let operation = (events > 0).then(|| self.databases.operations.begin(RECEIVES, events));
         let mut loading = Loading::begin(environment, &database, operation).await?;
         loop {

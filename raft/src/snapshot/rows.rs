@@ -45,7 +45,7 @@ impl Rows {
         let own = tables::boundary_key(boundary);
         let own = KeyRange { upper: Some(tables::just_after(&own)), lower: Some(own) };
         let tables = tables::TABLES_OF_BOUNDARY.map(|tag| match tag {
-            // No import needs the holds, and `export` of earlier releases fails on them.
+            // No import needs the holds.
             tables::CONDITIONAL_EVENTS => KeyRange {
                 upper: tables::pending_from(boundary, Position::START).upper,
                 ..tables::boundary_range(tag, boundary)

@@ -58,7 +58,7 @@ pub(crate) async fn offer(
             let kept = response.kept.into_iter().map(|file| (file.name, file.hash)).collect();
             Ok(Some(Agreement { databases, format, kept }))
         }
-        // An earlier release does not know the call.
+        // A member that cannot examine its own files still takes rows.
         Ok(_) | Err(PeerError::Failed(_)) => Ok(None),
         Err(error) => Err(error),
     }

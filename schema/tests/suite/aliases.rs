@@ -87,7 +87,7 @@ fn an_alias_is_not_suggested_for_a_mistyped_name() {
 fn an_alias_is_a_known_field_of_any_value() {
     let schemas = compiled(&[&person()]).unwrap();
     assert!(schemas.slip([&query("full_name exists")].into_iter()).is_none());
-    assert_eq!(warnings(&person(), true, false), Vec::<String>::new());
+    assert_eq!(warnings(&person(), true), []);
     assert_eq!(misfit(&[&person()], r#"{"full_name": 1, "home_addr": []}"#), "");
 }
 
@@ -98,6 +98,9 @@ fn an_alias_of_no_stored_sibling_is_ignored_with_a_warning() {
         let properties = json!({"a": {"x-alias-of": sibling}, "b": {"x-alias-of": "c"}, "c": {}});
         let schema = json!({"properties": properties}).to_string();
         assert_eq!(lacking(&compiled(&[&schema]).unwrap(), "a=1"), "", "{sibling}");
-        assert_eq!(warnings(&schema, true, false), ["ignores x-alias-of (at /properties/a/x-alias-of)"]);
+        assert_eq!(
+            warnings(&schema, true),
+            [tidemark_schema::SchemaWarning::Ignores("x-alias-of (at /properties/a/x-alias-of)".to_owned())]
+        );
     }
 }

@@ -38,7 +38,7 @@ fn a_schema_that_an_earlier_release_stored_keeps_its_meaning() {
     let (mut schemas, stored) = (Schemas::default(), r#"{"nullable":true,"type":"string"}"#);
     schemas.add("T", stored, true).unwrap();
     assert_ne!(schemas.validate("T", "", b"null"), Verdict::Fits);
-    assert!(warnings(stored, false, false)[0].starts_with("ignores /nullable"));
+    assert!(warnings(stored, false)[0].to_string().starts_with("ignores /nullable"));
 }
 
 #[test]
@@ -57,7 +57,8 @@ fn what_has_no_effect_gets_a_warning() {
         ),
         (json!({"requires": ["a"], "then": false}), "ignores requires (at /requires), then"),
     ] {
-        let found = warnings(&declared_form(&schema.to_string()).unwrap(), true, false).join("; ");
+        let found = warnings(&declared_form(&schema.to_string()).unwrap(), true);
+        let found = Vec::from_iter(found.iter().map(ToString::to_string)).join("; ");
         assert!(found.starts_with(expected) && found.is_empty() == expected.is_empty(), "{schema}: {found}");
     }
 }

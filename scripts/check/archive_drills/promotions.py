@@ -94,10 +94,8 @@ def check_repeated_promotion(site: Site) -> None:
 
 def level(drill: Drill) -> None:
     """A standby that is held below the feature level of its archive names that level. It needs seeded faults."""
-    primary = drill.site("primary")
+    primary = drill.site("primary", 1, {"cluster.feature_level": TEST_LEVEL})
     held = drill.site("held", 1, {"cluster.feature_level": TEST_LEVEL - 1})
-    for site in (primary, held):
-        site.program.variables["TIDEMARK_TEST_FEATURE_LEVEL"] = str(TEST_LEVEL)
     claimed = primary.start().info()["members"][0]["featureLevel"]
     assert claimed == TEST_LEVEL, f"the binary claims level {claimed}: build it with the feature seeded-faults"
     until("the level rises", lambda: primary.info()["featureLevel"] == TEST_LEVEL)

@@ -15,7 +15,7 @@ use futures::{
 };
 use serde_json::json;
 use tidemark_proto::{
-    ApiError, LimitKind,
+    ApiError,
     record::{AccessMode, AuditLevel, Right},
 };
 use tidemark_state_machine::access::grant::BOUNDARY_RIGHTS;
@@ -336,12 +336,7 @@ impl Pass {
     pub(crate) fn subscriber_place(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         Arc::clone(&self.access.subscriptions).try_acquire_owned().map_err(|_| {
             let maximum = self.access.options.subscriptions_max.unwrap_or_default() as u64;
-            ApiError::LimitExceeded {
-                limit: "subscriptions".to_owned(),
-                maximum,
-                actual: maximum + 1,
-                kind: LimitKind::Queue,
-            }
+            ApiError::full("subscriptions", maximum, maximum + 1)
         })
     }
 }

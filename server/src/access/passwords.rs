@@ -10,7 +10,7 @@ use governor::Quota;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use secrecy::{ExposeSecret, SecretString};
-use tidemark_proto::{ApiError, FAILED_LOGINS_LIMIT, LimitKind, WRONG_PASSWORDS_LIMIT};
+use tidemark_proto::{ApiError, FAILED_LOGINS_LIMIT, WRONG_PASSWORDS_LIMIT};
 use tidemark_raft::environment::Environment;
 use tidemark_state_machine::access::{Verifier, rows};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -198,7 +198,7 @@ impl AccessControl {
 }
 
 fn over(limit: &str, maximum: u64) -> ApiError {
-    ApiError::LimitExceeded { limit: limit.to_owned(), maximum, actual: maximum + 1, kind: LimitKind::Queue }
+    ApiError::full(limit, maximum, maximum + 1)
 }
 
 fn hash(password: &SecretString) -> Option<Verifier> {

@@ -48,8 +48,7 @@ impl Api {
         request: v1::CreateBoundaryRequest,
         deadline: Instant,
     ) -> Result<v1::CreateBoundaryResponse, ApiError> {
-        let missing =
-            || ApiError::InvalidRequest { field: "definition".to_owned(), why: "it is missing".to_owned() };
+        let missing = || ApiError::invalid("definition", "it is missing");
         let definition = validate::boundary_definition(request.definition.as_ref().ok_or_else(missing)?)?;
         let name = definition.name.clone();
         let decide = move |known: Option<&Boundary>| creation(&definition, known);
@@ -151,7 +150,7 @@ impl Api {
     /// # Errors
     ///
     /// [`ApiError`] when the list cannot be shown to be current.
-    pub async fn boundaries_page(
+    pub(crate) async fn boundaries_page(
         &self,
         request: &v1::ListBoundariesRequest,
         deadline: Instant,

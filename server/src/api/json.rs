@@ -12,7 +12,7 @@ use std::collections::HashSet;
 use jiter::{Jiter, JiterError, JiterErrorType, JsonErrorType, Peek};
 
 /// Root keys that start so belong to the store, which answers queries for them itself.
-pub const RESERVED_PREFIX: &str = "__";
+pub(crate) const RESERVED_PREFIX: &str = "__";
 
 /// Which keys the root of an object may have.
 #[derive(Clone, Copy, Debug)]
@@ -260,7 +260,7 @@ impl Walk<'_> {
 
 fn syntax(rest_at: usize, error: JiterError) -> JsonError {
     let offset = rest_at + error.index;
-    match error.error_type {
+    match error.error_type.clone() {
         // The second is what the parser says when a leading surrogate has no escape after it.
         JiterErrorType::JsonError(
             JsonErrorType::LoneLeadingSurrogateInHexEscape | JsonErrorType::UnexpectedEndOfHexEscape,

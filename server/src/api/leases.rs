@@ -30,7 +30,7 @@ impl Api {
     /// # Errors
     ///
     /// [`ApiError`] when the list cannot be shown to be current.
-    pub async fn leases_page(
+    pub(crate) async fn leases_page(
         &self,
         request: &v1::ListLeasesRequest,
         deadline: Instant,

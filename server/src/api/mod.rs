@@ -122,13 +122,8 @@ pub struct Parts {
 }
 
 impl Api {
-    /// The API of one node.
-    pub fn new(parts: Parts) -> Self {
-        Self::with_access(parts, AccessOptions::default())
-    }
-
     /// The API of a node that is secured like this. Only the gRPC services check callers; the functions here know none.
-    pub fn with_access(parts: Parts, access: AccessOptions) -> Self {
+    pub fn new(parts: Parts, access: AccessOptions) -> Self {
         let started = parts.environment.clock.monotonic();
         let Parts {
             raft,
@@ -238,11 +233,6 @@ impl Api {
     /// The write path of this node, for what other nodes forward.
     pub fn write_path(&self) -> &WritePath {
         self.router.write_path()
-    }
-
-    #[doc(hidden)]
-    pub fn checker(&self) -> &WritePath {
-        self.write_path()
     }
 
     /// What tests of single parts stand on.

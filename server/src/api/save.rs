@@ -4,14 +4,8 @@ use std::sync::Arc;
 
 use tidemark_proto::{ApiError, TraceContext, record, v1};
 use tidemark_state_machine::{
-    AppendOutcome, Boundary, BoundaryState, Fingerprint,
-    access::AUDIT_BOUNDARY,
-    catalog::ADMIN_BOUNDARY,
-    command::{
-        AppendRequest, FEATURE_LEVEL_ALIASES, FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_FAILOVER,
-        FEATURE_LEVEL_TRACES,
-    },
-    context::Basis,
+    AppendOutcome, Boundary, BoundaryState, Fingerprint, access::AUDIT_BOUNDARY, catalog::ADMIN_BOUNDARY,
+    command::AppendRequest, context::Basis,
 };
 use tidemark_storage::Position;
 use tokio::time::Instant;
@@ -132,8 +126,15 @@ impl Api {
         if !save.conditional.is_empty() {
             Box::pin(self.check_later_conditions(name, &save.request, deadline)).await?;
         }
-        self.attach_basis(save, deadline).await?;
-        self.fit_to_feature_level(save, trace, deadline).await;
+        self.attach_basis(save)?;
+        if let Some(context) = trace.context() {
+            Arc::make_mut(&mut save.request).add_trace(context.encode(), self.limits.max_save_bytes);
+        }
+        if let Some(fingerprint) = &save.fingerprint
+            && let Some(idempotency) = &mut Arc::make_mut(&mut save.request).idempotency
+        {
+            fingerprint.mark(&mut idempotency.request_digest);
+        }
 
         let (conditional, indexes, first) =
             (&*save.conditional, &*save.observation_indexes, save.first.as_deref());
@@ -160,36 +161,12 @@ impl Api {
     }
 
     /// Gives the conditions of an optimistic decision the view that they were read from.
-    async fn attach_basis(&self, save: &mut Save, deadline: Instant) -> Result<(), ApiError> {
+    fn attach_basis(&self, save: &mut Save) -> Result<(), ApiError> {
         let Some(mut basis) = save.basis.take() else { return Ok(()) };
-        if self.reads.token_mask().is_none() {
-            Box::pin(self.router.await_level(FEATURE_LEVEL_FAILOVER, deadline)).await?;
-        }
         basis.edition ^= self.reads.token_mask().ok_or(ApiError::Recovering)?;
         let context = &mut Arc::make_mut(&mut save.request).context;
         *context = context.take().map(|context| context.with_basis(Some(Basis::from_record(*basis))));
         Ok(())
-    }
-
-    /// Keeps the alias, the trace and the fingerprint of a save only if all members know them. None is a reason to refuse it.
-    async fn fit_to_feature_level(&self, save: &mut Save, trace: &SaveTrace<'_>, deadline: Instant) {
-        if save.request.has_alias()
-            && self.raft.progress().borrow().feature_level < FEATURE_LEVEL_ALIASES
-            && let Some(tracking) = &mut Arc::make_mut(&mut save.request).tracking
-        {
-            tracking.alias = None;
-        }
-        if let Some(context) = trace.context()
-            && self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_TRACES
-        {
-            Arc::make_mut(&mut save.request).add_trace(context.encode(), self.limits.max_save_bytes);
-        }
-        if let Some(fingerprint) = &save.fingerprint
-            && self.router.has_level(FEATURE_LEVEL_APPLICATIONS, deadline).await
-            && let Some(idempotency) = &mut Arc::make_mut(&mut save.request).idempotency
-        {
-            fingerprint.mark(&mut idempotency.request_digest);
-        }
     }
 
     pub(super) fn new_event_id(&self) -> String {

@@ -21,27 +21,27 @@ mod subscription;
 #[cfg(test)]
 mod tests;
 
-pub use boundary::boundary_definition;
-pub(crate) use boundary::changed_definition;
-pub(crate) use digest::fingerprint;
-pub use digest::{FirstIdempotency, idempotency_key_hash, request_digest};
+pub(crate) use boundary::{boundary_definition, changed_definition};
+pub use digest::{FirstIdempotency, request_digest};
+pub(crate) use digest::{fingerprint, idempotency_key_hash};
 pub(crate) use erasure::erasure;
-pub use group::{
-    ValidConsumer, ValidGroup, ValidParkedRange, consumer, create_group, group_of, list_parked, parked_range,
-};
-pub(crate) use group::{changed_settings, group_query};
-pub use index::{boundary_of, create_index, index_name};
+pub use group::{ValidConsumer, ValidGroup, ValidParkedRange, consumer, create_group, list_parked};
+pub(crate) use group::{changed_settings, group_of, group_query, parked_range};
+pub(crate) use index::index_name;
+pub use index::{boundary_of, create_index};
 pub use query::ValidContext;
 pub use read::{
-    ValidLatest, ValidRead, ValidStream, explain_query, get_events, get_latest, get_tracking,
-    get_write_context, read_events,
+    ValidLatest, ValidRead, ValidStream, explain_query, get_events, get_tracking, get_write_context,
+    read_events,
 };
-pub(crate) use read::{checked_query, count_events, get_dependents, get_write_result, level, until_position};
+pub(crate) use read::{
+    checked_query, count_events, get_dependents, get_latest, get_write_result, level, until_position,
+};
 pub(crate) use rewind::RewindTarget;
 pub(crate) use save::save_with_context;
 pub use save::{ValidSave, save};
-pub(crate) use schedule::pending_context;
-pub use schedule::{ValidSchedulePage, list_scheduled, scheduled_event, scheduled_outcome};
+pub use schedule::{ValidSchedulePage, list_scheduled, scheduled_outcome};
+pub(crate) use schedule::{pending_context, scheduled_event};
 pub(crate) use schemas::event_schemas;
 pub use subscription::{commit_position, subscription};
 

@@ -8,7 +8,6 @@ use tidemark_state_machine::{
         ADMIN_BOUNDARY,
         archive::{ArchiveEvent, PROMOTED},
     },
-    command::FEATURE_LEVEL_SITES,
     query::{Criterion, Operator, Query, Tag, fields::StoreField},
     timeline::Timeline,
 };
@@ -33,7 +32,6 @@ impl Archiver {
 
     /// Nothing: it must be repeated.
     async fn record_promotion(&self, restored_to_ms: u64) -> Option<()> {
-        self.router.await_level(FEATURE_LEVEL_SITES, Instant::now() + STEP_TIMEOUT).await.ok()?;
         let row = self.row();
         let tip = self.archive().ok()?.tip(reported(&row)).await.ok()?;
         let own = tip.manifest().timelines.iter().find(|timeline| timeline.token == row.token);

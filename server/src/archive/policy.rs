@@ -11,7 +11,6 @@ use tidemark_proto::{
 use tidemark_raft::archive::{Error, Policy, Tip};
 use tidemark_state_machine::{
     catalog::archive::{ArchiveEvent, ArchiveRow, ArchiveState},
-    command::FEATURE_LEVEL_ARCHIVE,
     erasure, seeded,
 };
 use tokio::time::{Instant, timeout_at};
@@ -36,7 +35,6 @@ impl Archiver {
         author: Bytes,
         deadline: Instant,
     ) -> Result<v1::StartArchiveResponse, ApiError> {
-        self.router.await_level(FEATURE_LEVEL_ARCHIVE, deadline).await?;
         self.raft.read_barrier(deadline).await.map_err(errors::barrier)?;
         let (response, token) = in_time(self.open_timeline(request), deadline).await?;
         if let v1::StartArchiveResponse { started: true, timeline, keep_ms, base_every_ms, .. } = response {

@@ -24,7 +24,7 @@ pub(crate) fn new_event_id(environment: &Environment) -> String {
 }
 
 /// A save of `event` about the boundary `name`, whose latest event in the catalog is at `changed_at`.
-pub fn catalog_request(
+pub(crate) fn catalog_request(
     admin_incarnation: EventId,
     event: EventToAppend,
     name: &str,

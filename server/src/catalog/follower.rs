@@ -113,7 +113,7 @@ impl Catalog {
     }
 
     /// Whether idempotency keys may be remembered from before there was a catalog.
-    pub fn may_have_first_keys(&self) -> bool {
+    pub(crate) fn may_have_first_keys(&self) -> bool {
         !self.known.read().has_no_first_keys
     }
 

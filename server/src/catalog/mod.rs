@@ -7,7 +7,7 @@ pub(crate) mod change;
 mod follower;
 mod provisioning;
 
-pub use change::catalog_request;
+pub(crate) use change::catalog_request;
 pub use follower::Catalog;
 
 use std::sync::Arc;

@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use serde_json::json;
@@ -104,11 +105,13 @@ impl Duty {
 
     /// Works on a boundary until nothing is left to be done; an error: the lease is lost.
     async fn finish(&self, name: String) -> Result<String, ()> {
-        let mut pause = PAUSE_MIN;
+        let pauses =
+            ExponentialBuilder::new().with_min_delay(PAUSE_MIN).with_max_delay(PAUSE_MAX).without_max_times();
+        let mut backoff = pauses.build();
         loop {
             let stuck = match self.advance(&name).await {
                 Ok(true) => {
-                    pause = PAUSE_MIN;
+                    backoff = pauses.build();
                     continue;
                 }
                 Ok(false) => break,
@@ -123,8 +126,7 @@ impl Duty {
                 Stuck::Unavailable(error) => tracing::debug!(boundary = name, %error, "provisioning waits"),
                 Stuck::Fault(fault) => tracing::error!(boundary = name, %fault, "provisioning waits"),
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            tokio::time::sleep(backoff.next().unwrap_or(PAUSE_MAX)).await;
         }
         if let Err(fault) = self.parts.catalog.refresh().await {
             tracing::error!(%fault, "cannot read the catalog");

@@ -11,7 +11,7 @@ use super::{
 
 const NONE: &str = "none";
 
-/// `Config::listen` cannot become an `Option` (ADR 027).
+/// `Config::listen` is no `Option`, because programs write its literal.
 fn nowhere() -> Address {
     Address::new(NONE, 0)
 }

@@ -17,12 +17,14 @@ pub enum ConfigError {
         source: std::io::Error,
     },
     /// The file is no TOML.
-    #[error("{} is not valid TOML: {source}", path.display())]
+    #[error("{} is not valid TOML in line {line}: {why}", path.display())]
     Syntax {
         /// The file.
         path: PathBuf,
-        /// Where and why.
-        source: Box<toml::de::Error>,
+        /// The line, from 1.
+        line: usize,
+        /// What is wrong there.
+        why: String,
     },
     /// There is no such key.
     #[error("unknown key {key} in {origin}{}", suggested(suggestion.as_deref()))]

@@ -13,6 +13,7 @@ mod relay;
 mod settings;
 mod sites;
 pub(crate) mod traces;
+mod urls;
 mod validate;
 mod value;
 
@@ -158,9 +159,15 @@ impl Config {
 
 impl Effective {
     fn apply_file(&mut self, path: &std::path::Path, text: &str) -> Result<(), ConfigError> {
-        let table: toml::Table = text
-            .parse()
-            .map_err(|source| ConfigError::Syntax { path: path.to_owned(), source: Box::new(source) })?;
+        let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
+            // The library's own text quotes the line, which may have a password.
+            let before = &text[..error.span().map_or(0, |span| text.floor_char_boundary(span.start))];
+            ConfigError::Syntax {
+                path: path.to_owned(),
+                line: before.split('\n').count(),
+                why: error.message().to_owned(),
+            }
+        })?;
         let origin = Origin::File(path.to_owned());
         for (name, value) in &table {
             match value {
@@ -203,7 +210,9 @@ impl Effective {
             return Err(ConfigError::UnknownKey { key: path.to_owned(), origin, suggestion });
         };
         if !(key.set)(&mut self.config, raw) {
-            let (value, expected) = (raw.to_string(), key.expected);
+            let value =
+                if path == "nats.url" { urls::without_logins(&raw.to_string()) } else { raw.to_string() };
+            let expected = key.expected;
             return Err(ConfigError::WrongValue { key: key.path, origin, value, expected });
         }
         self.origins.insert(key.path, origin);

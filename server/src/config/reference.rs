@@ -18,7 +18,7 @@ A node reads, each stronger than the one before:
    section (`--node-id`).
 
 Unknown keys, also unknown variables with the prefix, are refused; the service links of Kubernetes are ignored. Sizes are integers (bytes) or strings with a
-binary unit (`\"64 MiB\"`); times are milliseconds. `tidemark server --print-config` shows the effective values
+unit (`\"64 MiB\"`, `\"64 MB\"`); times are milliseconds. `tidemark server --print-config` shows the effective values
 and where each of them comes from. Nothing has to be set: `tidemark server` runs a single durable node on
 127.0.0.1:7400 in `./tidemark-data`.
 ";

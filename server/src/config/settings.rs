@@ -12,6 +12,7 @@ use super::{
     embedded::Listen,
     sites::{HostNames, Origins},
     traces::{Collector, Pairs, Ratio},
+    urls::Urls,
     value::{
         Address, Codec, Count, CountOrZero, Engine, Flag, HostPort, LogFormat, Members, Millis, Name,
         Optional, Path, Size, SizeOrZero, Span, Text,
@@ -177,8 +178,8 @@ settings! {
         /// Follows the archive and serves no clients, until `tidemark archive promote` makes the node an initial member of a new
         /// cluster. A member ignores it.
         standby: bool as Flag = false;
-        /// The newest feature level that this node lets the cluster use. Keep it at the old level during an upgrade to
-        /// be able to return to the old release.
+        /// The newest feature level that this node lets the cluster use, at least 32. Keep it at the old level during an
+        /// upgrade to be able to return to the old release.
         feature_level: Option<u64> as Optional<Count> = None, shown "all that the release supports";
     }
 
@@ -392,8 +393,9 @@ settings! {
 
     /// Relays to NATS. Nothing else depends on them.
     nats: NatsConfig {
-        /// Servers, such as `nats://10.0.0.5:4222`, separated by commas. Unset: no relays.
-        url: Option<String> as Optional<Text> = None, shown "no relays";
+        /// Servers, such as `nats://10.0.0.5:4222`, separated by commas. To log in, put `USER:PASSWORD@` or `TOKEN@` before each
+        /// host, percent-encoded. Unset: no relays.
+        url: Option<String> as Optional<Urls> = None, shown "no relays";
         /// What relays publish. `hint`: an empty message on `<prefix>.<boundary>.changed.v1` when a boundary has changed.
         /// `event`: every event, once and in order, into the JetStream stream `TIDEMARK_<boundary>`, on the subject
         /// `<prefix>.<boundary>.events.<event type>`.
@@ -402,13 +404,13 @@ settings! {
         prefix: String as Text = "tidemark".to_owned();
         /// A file with the user's JWT and key.
         credentials: Option<PathBuf> as Optional<Path> = None, shown "none";
-        /// The certificates to trust.
+        /// The certificates to trust. With them, all connections need TLS.
         tls_ca: Option<PathBuf> as Optional<Path> = None, shown "those of the system";
-        /// The client's certificate, with `nats.tls_key`.
+        /// The client's certificate, with `nats.tls_key`. With it, all connections need TLS.
         tls_certificate: Option<PathBuf> as Optional<Path> = None, shown "none";
         /// The key of the client's certificate.
         tls_key: Option<PathBuf> as Optional<Path> = None, shown "none";
-        /// Refuses servers without TLS.
+        /// Refuses servers without TLS, as `tls://` in `nats.url` does.
         tls_required: bool as Flag = false;
         /// Replicas of the streams that relays create.
         replicas: usize as Count = 1;

@@ -109,7 +109,7 @@ fn variables_of_the_command_and_of_service_links_are_no_keys() {
 
 #[test]
 fn a_wrong_value_names_its_key_its_place_and_what_is_expected() {
-    let error = load(None, &[("TIDEMARK_RAFT_SEGMENT_BYTES", "64 MB")], &[]).unwrap_err().to_string();
+    let error = load(None, &[("TIDEMARK_RAFT_SEGMENT_BYTES", "64M")], &[]).unwrap_err().to_string();
     assert!(error.starts_with("raft.segment_bytes in environment TIDEMARK_RAFT_SEGMENT_BYTES is"), "{error}");
     assert!(error.contains("64 MiB"), "{error}");
     assert!(refused("engine = \"oracle\"\n").contains("rocksdb, sqlite or memory"));

@@ -4,7 +4,7 @@ use std::{net::IpAddr, time::Duration};
 
 use reqwest::Url;
 use tidemark_state_machine::{
-    command::{FEATURE_LEVEL, FEATURE_LEVEL_COMMON},
+    command::{FEATURE_LEVEL_BASELINE, FEATURE_LEVEL_MAX},
     lease::{DURATION_MS_MAX, DURATION_MS_MIN},
 };
 
@@ -133,12 +133,13 @@ impl Config {
     fn check_feature_level(&self) -> Result<(), ConfigError> {
         let Some(level) = self.cluster.feature_level else { return Ok(()) };
         let key = "cluster.feature_level";
-        at_least(key, level, FEATURE_LEVEL_COMMON.into(), "every release that can be upgraded from has it")?;
+        let why = "this release runs beside no older one, so stop all members, remove the setting, and start them again";
+        at_least(key, level, FEATURE_LEVEL_BASELINE.into(), why)?;
         match level {
-            value if value > FEATURE_LEVEL.into() => Err(ConfigError::TooLarge {
+            value if value > FEATURE_LEVEL_MAX.into() => Err(ConfigError::TooLarge {
                 key,
                 value,
-                maximum: FEATURE_LEVEL.into(),
+                maximum: FEATURE_LEVEL_MAX.into(),
                 why: "this release supports no newer one",
             }),
             _ => Ok(()),

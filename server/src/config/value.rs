@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use bytesize::{ByteSize, ParseOptions};
 use tidemark_proto::text::times::parse_duration;
 use toml::Value;
 
@@ -184,7 +185,7 @@ fn shown_integer(value: u64) -> Option<Value> {
     Some(i64::try_from(value).map_or_else(|_| Value::String(value.to_string()), Value::Integer))
 }
 
-/// A number of bytes: an integer or a text with a binary unit.
+/// A number of bytes: an integer or a text with a unit.
 pub struct Size;
 
 const UNITS: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
@@ -195,12 +196,13 @@ impl Codec<u64> for Size {
 
     fn read(raw: &Value) -> Option<u64> {
         let bytes = match raw {
-            Value::String(text) => {
-                let text = text.trim();
-                let found = UNITS.iter().find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, *factor)));
-                let (number, factor) = found.unwrap_or((text.strip_suffix('B').unwrap_or(text), 1));
-                number.trim().replace('_', "").parse::<u64>().ok()?.checked_mul(factor)
-            }
+            // `64M` may mean either kind of unit. A size that overflows is read as the largest one.
+            Value::String(text) => ParseOptions::default()
+                .reject_short_units()
+                .parse(&text.trim().replace('_', ""))
+                .ok()
+                .filter(|size| *size < ByteSize::MAX)
+                .map(|size| size.as_u64()),
             _ => integer(raw),
         };
         bytes.filter(|bytes| *bytes > 0)
@@ -299,10 +301,10 @@ impl Codec<usize> for CountOrZero {
 pub struct Span;
 
 impl Codec<Duration> for Span {
-    const EXPECTED: &'static str = "a whole number above 0 with ms, s, m, h or d, like \"24h\"";
+    const EXPECTED: &'static str = "a duration above 0 with ms, s, m, h or d, like \"24h\"";
 
     fn read(raw: &Value) -> Option<Duration> {
-        parse_duration(&raw.as_str()?.replace(' ', ""))
+        parse_duration(raw.as_str()?)
     }
 
     fn show(value: &Duration) -> Option<Value> {
@@ -530,12 +532,13 @@ mod tests {
     #[test]
     fn sizes_are_read_with_and_without_units_and_shown_in_the_largest_exact_one() {
         assert_eq!(Size::read(&text("64 MiB")), Some(64 << 20));
+        assert_eq!(Size::read(&text("64 MB")), Some(64_000_000));
         assert_eq!(Size::read(&text("3KiB")), Some(3 << 10));
         assert_eq!(Size::read(&text("1_000")), Some(1000));
         assert_eq!(Size::read(&Value::Integer(17)), Some(17));
         assert_eq!(Size::show(&(64 << 20)), Some(text("64 MiB")));
         assert_eq!(Size::show(&1500), Some(Value::Integer(1500)));
-        for wrong in ["", "MiB", "64 MB", "-1", "0", "99999999999 TiB"] {
+        for wrong in ["", "MiB", "64M", "-1", "0", "99999999999 TiB"] {
             assert_eq!(Size::read(&text(wrong)), None, "{wrong:?}");
         }
         assert_eq!(Size::read(&Value::Integer(-1)), None);

@@ -108,7 +108,7 @@ impl Cleaner {
             self.groups.catch_up(&group, incarnation, floor).await;
         }
         for (request, incarnation) in left.removals {
-            self.finish(request.within(vec![incarnation], &self.raft)).await;
+            self.finish(request.within(vec![incarnation])).await;
         }
     }
 

@@ -12,7 +12,7 @@ use tidemark_proto::record::{self, HandOverGroups, HandoverRow, HeldEvents};
 use tidemark_raft::{Handover, Leadership, environment::Executor};
 use tidemark_state_machine::{
     Fault,
-    command::{ChangeGroups, FEATURE_LEVEL_FAILOVER, GroupChange},
+    command::{ChangeGroups, GroupChange},
     seeded,
     timeline::Timeline,
 };
@@ -93,8 +93,7 @@ impl Groups {
                 Some(reply) = handovers.recv() => reply,
                 never = resume => never,
             };
-            let has_level = self.shared.raft.progress().borrow().feature_level >= FEATURE_LEVEL_FAILOVER;
-            if !has_level || !self.may_have_groups() {
+            if !self.may_have_groups() {
                 continue;
             }
             has_row = true;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemark_raft::{Handle, environment::Executor};
+use tidemark_raft::environment::Executor;
 use tidemark_state_machine::{
     FloorOutcome,
     command::{AdvanceFloors, FloorAdvance},
@@ -35,7 +35,7 @@ struct Waiting {
 pub(super) struct IdleFloors(mpsc::Sender<Waiting>);
 
 impl IdleFloors {
-    pub(super) fn start(raft: Handle, write_path: WritePath, executor: &dyn Executor) -> Self {
+    pub(super) fn start(write_path: WritePath, executor: &dyn Executor) -> Self {
         let (sender, mut inbox) = mpsc::channel::<Waiting>(GROUPS_MAX);
         executor.spawn(Box::pin(async move {
             while let Some(first) = inbox.recv().await {
@@ -47,7 +47,7 @@ impl IdleFloors {
                 );
                 let (advances, replies): (_, Vec<_>) =
                     all.into_iter().map(|one| (one.advance, one.reply)).unzip();
-                let outcomes = propose(&raft, &write_path, term, advances).await.unwrap_or_default();
+                let outcomes = propose(&write_path, term, advances).await.unwrap_or_default();
                 for (reply, outcome) in replies.into_iter().zip(outcomes) {
                     let _ = reply.send(outcome);
                 }
@@ -66,14 +66,13 @@ impl IdleFloors {
 
 /// Proposes `advances` at once, under the leadership of `term`.
 pub(super) async fn propose(
-    raft: &Handle,
     write_path: &WritePath,
     term: u64,
     advances: Vec<Advance>,
 ) -> Option<Vec<FloorOutcome>> {
     let (advances, incarnations) = advances.into_iter().unzip();
     let request = GroupRequest::Advance { term, advance: AdvanceFloors { time_ms: 0, advances } };
-    let request = WriteRequest::Single(UnstampedCommand::Group(request.within(incarnations, raft)));
+    let request = WriteRequest::Single(UnstampedCommand::Group(request.within(incarnations)));
     match write_path.submit(request, Instant::now() + ADVANCE_TIMEOUT).await {
         Ok(WriteAnswer::Group(GroupAnswer::Advanced(outcomes))) => Some(outcomes),
         Ok(_) | Err(_) => None,

@@ -126,9 +126,9 @@ impl Groups {
         background: &dyn Executor,
         write_path: WritePath,
     ) -> Self {
-        let settler = Settler::start(raft.clone(), write_path.clone(), background);
+        let settler = Settler::start(write_path.clone(), background);
         let (began, receiver) = watch::channel(None);
-        let idle_floors = IdleFloors::start(raft.clone(), write_path.clone(), background);
+        let idle_floors = IdleFloors::start(write_path.clone(), background);
         let delivers_in = watch::Sender::new(None);
         let shared = Shared {
             raft,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemark_raft::{Handle, environment::Executor};
+use tidemark_raft::environment::Executor;
 use tidemark_state_machine::{
     GroupSettled,
     command::{GroupSettlements, Settle},
@@ -46,9 +46,9 @@ pub(super) struct Settler {
 }
 
 impl Settler {
-    pub(super) fn start(raft: Handle, write_path: WritePath, executor: &dyn Executor) -> Self {
+    pub(super) fn start(write_path: WritePath, executor: &dyn Executor) -> Self {
         let (inbox, waiting) = mpsc::channel(WAITING);
-        executor.spawn(Box::pin(run(raft, write_path, waiting)));
+        executor.spawn(Box::pin(run(write_path, waiting)));
         Self { inbox }
     }
 
@@ -66,7 +66,7 @@ impl Settler {
     }
 }
 
-async fn run(raft: Handle, write_path: WritePath, mut inbox: mpsc::Receiver<Waiting>) {
+async fn run(write_path: WritePath, mut inbox: mpsc::Receiver<Waiting>) {
     let mut waiting = Vec::new();
     while inbox.recv_many(&mut waiting, GROUPS_AT_ONCE).await > 0 {
         let term = waiting.iter().map(|waiting| waiting.term).max().unwrap_or(0);
@@ -75,7 +75,7 @@ async fn run(raft: Handle, write_path: WritePath, mut inbox: mpsc::Receiver<Wait
         let groups = waiting.iter().map(|waiting| waiting.group.clone()).collect();
         let incarnations = waiting.iter().map(|waiting| waiting.incarnation).collect();
         let request = GroupRequest::Settle { term, settle: Settle { time_ms: 0, groups } };
-        let outcomes = submit(&write_path, request.within(incarnations, &raft)).await;
+        let outcomes = submit(&write_path, request.within(incarnations)).await;
         let outcomes = outcomes.filter(|outcomes| outcomes.len() == waiting.len()).unwrap_or_default();
         for (waiting, outcome) in std::mem::take(&mut waiting).into_iter().zip(outcomes) {
             // The group may be served no more.

@@ -86,15 +86,16 @@ pub(crate) fn to_listed(row: ErasureRow, state: ErasureState, archive: &ArchiveR
 pub(crate) fn to_response(
     erasure: v1::Erasure,
     report: &Report,
-    mut warnings: Vec<String>,
+    mut warnings: Vec<v1::Warning>,
 ) -> v1::EraseResponse {
-    warnings.extend(report.skips_other_events.then(|| NOT_SEARCHED.to_owned()));
+    let incomplete = |why| v1::Warning::new(v1::WarningCode::SearchIncomplete, why);
+    warnings.extend(report.skips_other_events.then(|| incomplete(NOT_SEARCHED.to_owned())));
     warnings.extend(report.skips_values.then(|| {
-        format!(
+        incomplete(format!(
             "this report has searched for only {} of the removed values, so it may lack places that keep the others: to find all, \
              erase in several parts",
             grouped(SEARCHED_MAX as u64)
-        )
+        ))
     }));
     let removed = report.removed.iter().map(|(name, counted)| v1::RemovedField {
         name: shown(name),
@@ -108,7 +109,8 @@ pub(crate) fn to_response(
         removed: removed.collect(),
         kept: kept.collect(),
         other_names: report.other_names.clone(),
-        warnings,
+        warnings: v1::Warning::messages(&warnings),
+        coded_warnings: warnings,
         follows_renames: true,
         unmatched_values: report.unmatched_values.clone(),
         spared: report.spared,

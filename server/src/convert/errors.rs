@@ -1,6 +1,6 @@
 //! Outcomes of the state machine and faults of consensus as errors and results of the API.
 
-use tidemark_proto::{ApiError, LimitKind, with_causes};
+use tidemark_proto::{ApiError, with_causes};
 use tidemark_raft::error::BarrierError;
 use tidemark_state_machine::{
     AppendRejection, Boundary, BoundaryState, CatalogRejection, Fault, GroupRejection, IndexRejection,
@@ -12,13 +12,10 @@ use tidemark_storage::Position;
 use super::position_to_message;
 
 /// Why a save of `boundary` was not written.
-pub fn append_rejection(rejection: AppendRejection, boundary: &str) -> ApiError {
+pub(crate) fn append_rejection(rejection: AppendRejection, boundary: &str) -> ApiError {
     let boundary = boundary.to_owned();
     match rejection {
-        AppendRejection::NoEvents => ApiError::InvalidRequest {
-            field: "events".to_owned(),
-            why: "an append holds at least one event".to_owned(),
-        },
+        AppendRejection::NoEvents => ApiError::invalid("events", "an append holds at least one event"),
         AppendRejection::BoundaryUnknown => ApiError::BoundaryUnknown { boundary },
         AppendRejection::BoundaryNotActive { state } => boundary_state(state, boundary),
         AppendRejection::LeaseLost => ApiError::LeaseLost,
@@ -46,10 +43,10 @@ pub fn append_rejection(rejection: AppendRejection, boundary: &str) -> ApiError 
             removed_to,
             "a fire_if names a removed position; read again, and use a position of that read",
         ),
-        AppendRejection::DueTooFarAhead { event_index } => ApiError::InvalidRequest {
-            field: format!("events[{event_index}].delivery"),
-            why: format!("it is more than {DELAY_MS_MAX} ms ahead"),
-        },
+        AppendRejection::DueTooFarAhead { event_index } => ApiError::invalid(
+            format!("events[{event_index}].delivery"),
+            format!("it is more than {DELAY_MS_MAX} ms ahead"),
+        ),
     }
 }
 
@@ -107,7 +104,7 @@ pub(crate) fn not_backward(stored: Position) -> ApiError {
 }
 
 fn catalog_rejection(rejection: CatalogRejection, boundary: String) -> ApiError {
-    let invalid = |field: &str, why: String| ApiError::InvalidRequest { field: field.to_owned(), why };
+    let invalid = |field: &str, why: String| ApiError::invalid(field, why);
     match rejection {
         CatalogRejection::BoundaryExists => ApiError::BoundaryExists { boundary },
         CatalogRejection::HashCollision { existing } => {
@@ -132,11 +129,11 @@ fn catalog_rejection(rejection: CatalogRejection, boundary: String) -> ApiError 
 }
 
 /// A name was used before, with buckets of another width.
-pub fn time_bucket_kept(time_bucket_ms: u64) -> ApiError {
-    ApiError::InvalidRequest {
-        field: "definition.time_bucket_ms".to_owned(),
-        why: format!("a deleted boundary of this name had {time_bucket_ms}, which a name keeps"),
-    }
+pub(crate) fn time_bucket_kept(time_bucket_ms: u64) -> ApiError {
+    ApiError::invalid(
+        "definition.time_bucket_ms",
+        format!("a deleted boundary of this name had {time_bucket_ms}, which a name keeps"),
+    )
 }
 
 fn boundary_state(state: BoundaryState, boundary: String) -> ApiError {
@@ -191,52 +188,45 @@ pub(crate) fn beyond_head(field: String, head: Position) -> ApiError {
 }
 
 /// An error about an observation of a context, with the observation's index in the request.
-pub fn with_observation(error: ApiError, indexes: &[u32]) -> ApiError {
+pub(crate) fn with_observation(mut error: ApiError, indexes: &[u32]) -> ApiError {
     let in_request = |index: u32| indexes.get(index as usize).copied().unwrap_or(index);
-    match error {
-        ApiError::ContextConflict { observation_index, expected, actual } => {
-            ApiError::ContextConflict { observation_index: in_request(observation_index), expected, actual }
+    match &mut error {
+        ApiError::ContextConflict { observation_index: index, .. }
+        | ApiError::ScanBudgetExceeded { index, .. } => {
+            *index = in_request(*index);
         }
-        ApiError::ScanBudgetExceeded { limit, maximum, index, fields } => {
-            ApiError::ScanBudgetExceeded { limit, maximum, index: in_request(index), fields }
-        }
-        ApiError::InvalidRequest { field, why } => {
+        ApiError::InvalidRequest { field, .. } => {
             let index = field
                 .strip_prefix("consistency[")
                 .and_then(|rest| rest.strip_suffix("].after")?.parse().ok());
-            ApiError::InvalidRequest {
-                field: index.map_or(field, |index| after_field(in_request(index))),
-                why,
+            if let Some(index) = index {
+                *field = after_field(in_request(index));
             }
         }
-        error => error,
+        _ => {}
     }
+    error
 }
 
 /// Why index `name` of `boundary` was not created or dropped.
 pub fn index_rejection(rejection: IndexRejection, boundary: &str, name: &str) -> ApiError {
     let (boundary, index) = (boundary.to_owned(), name.to_owned());
     match rejection {
-        IndexRejection::Definition(error) => {
-            ApiError::InvalidRequest { field: "definition".to_owned(), why: error.to_string() }
-        }
+        IndexRejection::Definition(error) => ApiError::invalid("definition", error.to_string()),
         IndexRejection::BoundaryUnknown => ApiError::BoundaryUnknown { boundary },
         // The node that asked knew an earlier boundary of this name.
         IndexRejection::BoundaryRecreated { .. } => ApiError::BoundaryNotInstalled { boundary },
         IndexRejection::BoundaryNotActive { state } => boundary_state(state, boundary),
         IndexRejection::IndexExists => ApiError::IndexExists { index },
-        IndexRejection::TooManyIndexes => ApiError::LimitExceeded {
-            limit: "indexes of one boundary".to_owned(),
-            maximum: CREATED_MAX as u64,
-            actual: CREATED_MAX as u64 + 1,
-            kind: LimitKind::Size,
-        },
+        IndexRejection::TooManyIndexes => {
+            ApiError::too_large("indexes of one boundary", CREATED_MAX as u64, CREATED_MAX as u64 + 1)
+        }
         IndexRejection::IndexUnknown => ApiError::NotFound { what: format!("index {index}") },
     }
 }
 
 /// An error about an index that was made without its name, with it.
-pub fn with_index(error: ApiError, name: &str) -> ApiError {
+pub(crate) fn with_index(error: ApiError, name: &str) -> ApiError {
     match error {
         ApiError::IndexExists { .. } => ApiError::IndexExists { index: name.to_owned() },
         ApiError::NotFound { .. } => ApiError::NotFound { what: format!("index {name}") },
@@ -245,7 +235,7 @@ pub fn with_index(error: ApiError, name: &str) -> ApiError {
 }
 
 /// Why the consumer group `name` of `boundary` was not created.
-pub fn group_rejection(rejection: GroupRejection, boundary: &str, name: &str) -> ApiError {
+pub(crate) fn group_rejection(rejection: GroupRejection, boundary: &str, name: &str) -> ApiError {
     let boundary = boundary.to_owned();
     match rejection {
         GroupRejection::Definition(error) => ApiError::invalid("definition", error.to_string()),
@@ -261,12 +251,9 @@ pub fn group_rejection(rejection: GroupRejection, boundary: &str, name: &str) ->
             "name",
             "the group has too many unsettled events between settled ones to be rewound: delete it, and create it at the position",
         ),
-        GroupRejection::TooManyGroups => ApiError::LimitExceeded {
-            limit: "groups of one boundary".to_owned(),
-            maximum: GROUPS_MAX as u64,
-            actual: GROUPS_MAX as u64 + 1,
-            kind: LimitKind::Size,
-        },
+        GroupRejection::TooManyGroups => {
+            ApiError::too_large("groups of one boundary", GROUPS_MAX as u64, GROUPS_MAX as u64 + 1)
+        }
         GroupRejection::Beyond { frontier } => {
             let (commit, prepare) = (frontier.commit_position, frontier.prepare_position);
             let why = format!("is after everything that has happened so far, up to {commit}/{prepare}");

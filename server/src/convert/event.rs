@@ -10,10 +10,7 @@ const TIMESTAMP_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Milliseconds since 1970 as a protobuf timestamp, at most the latest one that there is.
 pub(crate) fn timestamp(ms: u64) -> prost_types::Timestamp {
-    let ms = ms.min(TIMESTAMP_MS_MAX);
-    let seconds = i64::try_from(ms / 1_000).unwrap_or(i64::MAX);
-    let nanos = i32::try_from(ms % 1_000 * 1_000_000).expect("less than a second of nanoseconds fits");
-    prost_types::Timestamp { seconds, nanos }
+    tidemark_proto::text::times::from_ms(ms.min(TIMESTAMP_MS_MAX))
 }
 
 /// Payloads are passed on, not copied.

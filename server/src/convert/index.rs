@@ -11,7 +11,7 @@ pub fn index_to_message(definition: &IndexDefinition) -> v1::IndexDefinition {
         json_key: field.key.clone(),
         value_type: value_type_message(field.value_type).into(),
     };
-    // Earlier clients know `conditions` only.
+    // A condition that `conditions` can express is returned there.
     let is_list = |condition: &&Query| {
         !condition.is_extended()
             && (condition.criteria.len() == 1 || condition.criteria.len() == condition.tags().count())

@@ -1,9 +1,9 @@
-//! The first leader at feature level 13 draws the random part of the cluster's identity (ADR 029).
+//! The first leader draws the random part of the cluster's identity (ADR 029).
 
 use std::{ops::ControlFlow, time::Duration};
 
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_state_machine::{Command, command::FEATURE_LEVEL_NONCE, read};
+use tidemark_state_machine::{Command, command::FEATURE_LEVEL_BASELINE, read};
 
 use super::{LeaderTask, Term, while_leading};
 
@@ -28,7 +28,7 @@ impl LeaderTask for ClusterNonce {
         tokio::select! {
             biased;
             () = term.ended() => return ControlFlow::Continue(()),
-            agreed = progress.wait_for(|progress| progress.feature_level >= FEATURE_LEVEL_NONCE) => {
+            agreed = progress.wait_for(|progress| progress.feature_level >= FEATURE_LEVEL_BASELINE) => {
                 if agreed.is_err() {
                     return ControlFlow::Break(());
                 }

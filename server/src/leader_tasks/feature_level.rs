@@ -1,11 +1,12 @@
 //! Lets newer commands into the log once every member can apply them, while this node leads.
 //!
-//! **Invariant**: a command enters the log only if the members have agreed on its feature level. The agreement stands
+//! **Invariant**: a command above the baseline enters the log only if the members have agreed on its feature level. The agreement stands
 //! in the log itself, before that command, so a leader needs no member's answer to rely on it.
 
 use std::{ops::ControlFlow, time::Duration};
 
 use tidemark_raft::{Handle, environment::Environment};
+use tidemark_state_machine::command::FEATURE_LEVEL_BASELINE;
 use tokio::time::Instant;
 
 use super::{LeaderTask, Term, while_leading};
@@ -31,7 +32,8 @@ struct LevelAgreement {
 
 impl LeaderTask for LevelAgreement {
     async fn round(&mut self, _: &mut Term) -> ControlFlow<()> {
-        let agreed = self.raft.progress().borrow().feature_level;
+        // The sequencer raises a lower state to the baseline by itself.
+        let agreed = self.raft.progress().borrow().feature_level.max(FEATURE_LEVEL_BASELINE);
         // This node can never propose a level that it does not support itself.
         if agreed >= self.raft.contacts().own_feature_level() {
             return ControlFlow::Break(());

@@ -4,7 +4,7 @@
 use std::{ops::ControlFlow, time::Duration};
 
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_state_machine::{command::FEATURE_LEVEL_RETENTION, schedule::first_key_expiry_ms, seeded};
+use tidemark_state_machine::{schedule::first_key_expiry_ms, seeded};
 use tokio::time::Instant;
 
 use super::{LeaderTask, Term, while_leading};
@@ -68,9 +68,7 @@ impl Janitor {
             tokio::time::sleep(KEYS_INTERVAL).await;
             let db = self.raft.database();
             let first_ms = self.environment.blocking(move || first_key_expiry_ms(&*db.snapshot()?)).await;
-            if self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_RETENTION
-                && first_ms.is_ok_and(|first_ms| first_ms <= self.environment.clock.wall_ms())
-            {
+            if first_ms.is_ok_and(|first_ms| first_ms <= self.environment.clock.wall_ms()) {
                 return;
             }
         }

@@ -13,7 +13,7 @@ use tidemark_raft::{
 };
 use tidemark_state_machine::{
     BoundaryState, Fault, RemoveSettledOutcome,
-    command::{FEATURE_LEVEL_RETENTION, Trim, TrimStep},
+    command::{Trim, TrimStep},
     read, retention,
 };
 use tidemark_storage::BoundaryHash;
@@ -87,7 +87,6 @@ impl Trimmer {
                 read::boundaries_among(&*snapshot, known.as_ref(), None, usize::MAX)?.boundaries;
             boundaries
                 .retain(|known| known.state == BoundaryState::Active && known.definition.removes_events());
-            let has_steps = read::feature_level(&*snapshot)? >= FEATURE_LEVEL_RETENTION;
             let mut trims = Vec::new();
             for boundary in &boundaries {
                 // Age and expiry wait until other members confirm the time. Alone, an age limit pauses itself instead.
@@ -99,12 +98,7 @@ impl Trimmer {
                 }
                 let step = retention::next_step(&*snapshot, boundary, has_relay, now_ms)?;
                 let (boundary, incarnation) = (boundary.hash(), boundary.incarnation);
-                trims.extend(step.map(|step| Trim {
-                    time_ms: 0,
-                    boundary,
-                    incarnation,
-                    step: has_steps.then_some(step),
-                }));
+                trims.extend(step.map(|step| Trim { time_ms: 0, boundary, incarnation, step: Some(step) }));
             }
             Ok::<_, Fault>((boundaries.iter().map(|known| known.hash()).collect(), trims))
         };

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     config::{Config, Engine as EngineName},
-    relay::{self, Source},
+    relay,
     write_path::{ClockOptions, HistoryCheckOptions, SequencerOptions},
 };
 
@@ -75,16 +75,15 @@ pub(super) fn half_of_the_cores(threads: usize) -> usize {
 }
 
 /// The way to NATS that is configured, if any.
-pub(super) fn nats_source(config: &Config) -> Option<Source> {
+pub(super) fn nats_options(config: &Config) -> Option<relay::ConnectOptions> {
     let nats = &config.nats;
-    let urls = nats.url.as_ref()?.split(',').map(|url| url.trim().to_owned());
-    Some(Source::Configured(relay::ConnectOptions {
-        urls: urls.filter(|url| !url.is_empty()).collect(),
+    Some(relay::ConnectOptions {
+        urls: nats.url.clone()?,
         credentials: nats.credentials.clone(),
         tls_ca: nats.tls_ca.clone(),
         tls_identity: nats.tls_certificate.clone().zip(nats.tls_key.clone()),
         require_tls: nats.tls_required,
-    }))
+    })
 }
 
 pub(super) fn relay_options(config: &Config) -> relay::Options {

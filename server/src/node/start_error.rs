@@ -11,6 +11,7 @@ use crate::{config::Address, relay};
 
 /// Why a node could not be started.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum StartError {
     /// An address could not be listened on.
     #[error("listen on {address}: {source}")]

@@ -1,7 +1,7 @@
 //! Which cluster this node belongs to, as clients name it (ADR 029).
 
-use tidemark_proto::{ApiError, ClusterIdentity};
-use tidemark_state_machine::{command::FEATURE_LEVEL_FAILOVER, read, seeded};
+use tidemark_proto::{ApiError, ClusterIdentity, FEATURE_LEVEL_BASELINE};
+use tidemark_state_machine::{read, seeded};
 use tokio::time::Instant;
 
 use super::StateReader;
@@ -17,10 +17,11 @@ impl StateReader {
         ClusterIdentity::new(self.raft.identity().cluster_id, nonce)
     }
 
-    /// A view token is the boundary's edition XOR this, so it fits no other cluster. Nothing until all members check tokens.
+    /// A view token is the boundary's edition XOR this, so it fits no other cluster. Nothing below the baseline,
+    /// where an edition does not yet count every change.
     pub(crate) fn token_mask(&self) -> Option<u64> {
-        let is_agreed = self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_FAILOVER;
-        let digest = self.cluster_identity().digest().filter(|_| is_agreed)?;
+        let has_baseline = self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_BASELINE;
+        let digest = self.cluster_identity().digest().filter(|_| has_baseline)?;
         Some(if seeded!(BasisIgnoresCluster) { 0 } else { digest })
     }
 
@@ -40,6 +41,6 @@ impl StateReader {
             Box::pin(self.raft.read_barrier(deadline)).await.map_err(errors::barrier)?;
             own = self.cluster_identity();
         }
-        if meant.matches(own) { Ok(()) } else { Err(ApiError::other_cluster(own)) }
+        if meant.matches(own) { Ok(()) } else { Err(ApiError::OtherCluster { found: own }) }
     }
 }

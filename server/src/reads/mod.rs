@@ -13,7 +13,7 @@ mod short_lane;
 mod stats;
 
 pub use level::ReadLevel;
-pub use readiness::Readiness;
+pub use readiness::{Readiness, wait_for_recovery};
 
 use std::sync::{Arc, OnceLock};
 

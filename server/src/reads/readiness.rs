@@ -1,19 +1,41 @@
 //! Whether the node takes requests.
 
-use tidemark_proto::ApiError;
-use tokio::time::Instant;
+use std::time::Duration;
+
+use tidemark_proto::{ApiError, FEATURE_LEVEL_BASELINE};
+use tidemark_raft::Handle;
+use tokio::time::{Instant, timeout};
 
 use super::StateReader;
+
+/// A leader of this release raises the level with its first entry, so a longer wait has another cause.
+const BASELINE_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Whether the node can answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Readiness {
-    /// It has not yet applied everything that it had committed before it restarted.
+    /// It has not yet applied everything that it had committed before it restarted, or the baseline of the feature levels.
     Recovering,
     /// It takes requests.
     Serving,
     /// It is stopping.
     Stopping,
+}
+
+/// Waits until the replica has applied all that it had committed before, and has reached the baseline of the feature levels.
+pub async fn wait_for_recovery(raft: &Handle) {
+    raft.wait_for_recovery().await;
+    let baseline = async || {
+        // An error means that the node is gone.
+        let _ = raft.progress().wait_for(|progress| progress.feature_level >= FEATURE_LEVEL_BASELINE).await;
+    };
+    if timeout(BASELINE_PATIENCE, baseline()).await.is_err() {
+        tracing::warn!(
+            "the cluster is below feature level {FEATURE_LEVEL_BASELINE}, so this node does not serve: stop all members, remove \
+             cluster.feature_level, and start them with this release"
+        );
+        baseline().await;
+    }
 }
 
 impl StateReader {

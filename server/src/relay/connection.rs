@@ -1,13 +1,13 @@
 //! One connection of a node to NATS.
 
-use std::{io, path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use async_nats::{Client, ConnectErrorKind, ToServerAddrs, connection::State};
+use async_nats::{Client, connection::State};
 use parking_lot::Mutex;
 use tidemark_raft::environment::Executor;
 use tokio::sync::watch;
 
-use super::{ConnectOptions, Source};
+use super::{ConnectError, ConnectOptions};
 use crate::relay_status::RelayStates;
 
 /// Between two attempts to connect, at least.
@@ -22,29 +22,6 @@ const LOOK: Duration = Duration::from_millis(100);
 /// A server that answers no ping for twice this long is given up.
 const PING: Duration = Duration::from_secs(10);
 
-/// Why the connection could not be set up.
-#[derive(Debug, thiserror::Error)]
-pub enum ConnectError {
-    /// The credentials cannot be read.
-    #[error("read the NATS credentials in {}: {source}", path.display())]
-    Credentials {
-        /// The file.
-        path: PathBuf,
-        /// Why.
-        #[source]
-        source: io::Error,
-    },
-    /// The client cannot be made of what is configured.
-    #[error("connect to NATS at {urls}: {source}")]
-    Client {
-        /// Where.
-        urls: String,
-        /// Why.
-        #[source]
-        source: async_nats::ConnectError,
-    },
-}
-
 /// The connection. It is made again whenever it breaks.
 #[derive(Clone)]
 pub(super) struct Connection {
@@ -56,16 +33,13 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) async fn open(
-        source: Source,
+        options: &ConnectOptions,
         node_id: u64,
         executor: &dyn Executor,
         states: Arc<RelayStates>,
     ) -> Result<Self, ConnectError> {
         let last_error = Arc::<Mutex<Option<String>>>::default();
-        let client = match source {
-            Source::Client(client) => client,
-            Source::Configured(options) => connect(options, node_id, Arc::clone(&last_error)).await?,
-        };
+        let client = connect(options, node_id, Arc::clone(&last_error)).await?;
         let (sender, made) = watch::channel(None);
         let connection = Self { client, made, last_error };
         executor.spawn(Box::pin(watch_state(connection.clone(), sender, states)));
@@ -113,35 +87,13 @@ impl Connection {
     }
 }
 
-/// Finds what would keep relays from starting, and connects to nothing.
-pub(crate) async fn check_source(source: &Source) -> Result<(), ConnectError> {
-    match source {
-        Source::Configured(options) => prepare(options).await.map(drop),
-        Source::Client(_) => Ok(()),
-    }
-}
-
-/// Everything that can fail. The client reads the files of TLS at each attempt to connect.
-async fn prepare(options: &ConnectOptions) -> Result<async_nats::ConnectOptions, ConnectError> {
-    if let Err(error) = options.urls.to_server_addrs() {
-        let source = async_nats::ConnectError::with_source(ConnectErrorKind::ServerParse, error);
-        return Err(ConnectError::Client { urls: options.urls.join(","), source });
-    }
-    let connecting = async_nats::ConnectOptions::new();
-    let Some(path) = &options.credentials else { return Ok(connecting) };
-    connecting
-        .credentials_file(path)
-        .await
-        .map_err(|source| ConnectError::Credentials { path: path.clone(), source })
-}
-
 async fn connect(
-    options: ConnectOptions,
+    options: &ConnectOptions,
     node_id: u64,
     last_error: Arc<Mutex<Option<String>>>,
 ) -> Result<Client, ConnectError> {
-    let mut connecting = prepare(&options)
-        .await?
+    let (connecting, servers) = options.prepare().await?;
+    let connecting = connecting
         .name(format!("tidemark node {node_id}"))
         .retry_on_initial_connect()
         .max_reconnects(None)
@@ -166,20 +118,10 @@ async fn connect(
                 }
             }
         });
-    if let Some(path) = options.tls_ca {
-        connecting = connecting.add_root_certificates(path);
-    }
-    if let Some((certificate, key)) = options.tls_identity {
-        connecting = connecting.add_client_certificate(certificate, key);
-    }
-    if options.require_tls {
-        connecting = connecting.require_tls(true);
-    }
-    let urls = options.urls.join(",");
-    connecting.connect(&options.urls[..]).await.map_err(|source| ConnectError::Client { urls, source })
+    Ok(connecting.connect(&servers[..]).await?)
 }
 
-/// The NATS client reports changes only to its creator, so a client from the embedding program must be polled.
+/// Polls the state, because the NATS client drops its events while their queue is full.
 async fn watch_state(connection: Connection, made: watch::Sender<Option<u64>>, states: Arc<RelayStates>) {
     let statistics = connection.client.statistics();
     loop {
@@ -189,28 +131,5 @@ async fn watch_state(connection: Connection, made: watch::Sender<Option<u64>>, s
         let now = is_there.then_some(connects);
         made.send_if_modified(|known| std::mem::replace(known, now) != now);
         tokio::time::sleep(LOOK).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_check_finds_wrong_urls_and_credentials_and_does_not_connect() {
-        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        server.set_nonblocking(true).unwrap();
-        let check = async |scheme, credentials| {
-            let urls = vec![format!("{scheme}://{}", server.local_addr().unwrap())];
-            check_source(&Source::Configured(ConnectOptions { urls, credentials, ..Default::default() }))
-                .await
-        };
-        check("nats", None).await.unwrap();
-        assert!(matches!(check("http", None).await, Err(ConnectError::Client { .. })));
-        let empty = tempfile::NamedTempFile::new().unwrap();
-        for file in [empty.path().to_owned(), empty.path().join("missing")] {
-            assert!(matches!(check("nats", Some(file)).await, Err(ConnectError::Credentials { .. })));
-        }
-        assert!(server.accept().is_err());
     }
 }

@@ -13,6 +13,7 @@ use async_nats::jetstream::{
     publish::PublishAck,
     stream::Stream,
 };
+use backon::BackoffBuilder;
 use futures::{StreamExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemark_proto::v1::{self, catch_up_subscribe_to_events_response::Item};
@@ -21,7 +22,7 @@ use tidemark_storage::Position;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
-    BACKOFF_MAX, BACKOFF_MIN, Shared, Stop,
+    BACKOFF, BACKOFF_MAX, Shared, Stop,
     checkpoint::Checkpoint,
     message::{self, End, Messages},
     owner::Owner,
@@ -103,26 +104,26 @@ impl EventRelay {
     }
 
     async fn publish_all(&self) {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF.build();
         loop {
             let before = *self.reached.borrow();
             let mut archive = self.shared.raft.archive();
             let token = archive.borrow().token;
             let Err(stop) = self.session().await;
             if *self.reached.borrow() > before {
-                backoff = BACKOFF_MIN;
+                backoff = BACKOFF.build();
             }
             let pause = match &stop {
                 // Dropped with the lease, or with the boundary.
                 Stop::LeaseLost | Stop::Deleted => return std::future::pending().await,
                 Stop::Moved(_) => {
                     tracing::info!(boundary = self.name(), %stop, "a relay reads the end of its stream again");
-                    backoff
+                    backoff.next().unwrap_or(BACKOFF_MAX)
                 }
                 Stop::Failed(error) => {
                     tracing::warn!(boundary = self.name(), error, "a relay tries again");
                     self.shown.failed(v1::RelayState::Retrying, error);
-                    backoff
+                    backoff.next().unwrap_or(BACKOFF_MAX)
                 }
                 Stop::Stuck(error) => {
                     tracing::error!(boundary = self.name(), error, "a relay has stopped");
@@ -132,7 +133,6 @@ impl EventRelay {
             };
             // A take-over of the archive brings the streams along.
             let _ = tokio::time::timeout(pause, archive.wait_for(|row| row.token != token)).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
         }
     }
 

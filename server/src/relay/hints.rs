@@ -2,13 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use backon::BackoffBuilder;
 use bytes::Bytes;
 use futures::StreamExt;
 use tidemark_proto::v1::RelayState;
 use tidemark_state_machine::Boundary;
 use tidemark_storage::BoundaryHash;
 
-use super::{BACKOFF_MAX, BACKOFF_MIN, Shared, Stop, message};
+use super::{BACKOFF, BACKOFF_MAX, Shared, Stop, message};
 use crate::{config::RelayMode, lease_holder::HeldLease, relay_status::RelayStatusGuard};
 
 /// The shortest time between two hints of a boundary. Changes within it share one hint.
@@ -22,19 +23,18 @@ pub(super) async fn run(shared: Arc<Shared>, boundary: Arc<Boundary>, held: Held
     let subject = message::hint_subject(&shared.options.prefix, name);
     let mut listener = shared.raft.listen(boundary.hash());
     let mut connections = shared.connection.changes();
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = BACKOFF.build();
     loop {
         // Both before the hint that is for them: what changes from now on is told by another one.
         listener.take();
         connections.mark_unchanged();
         match publish(&shared, &held, &subject, &shown).await {
-            Ok(()) => backoff = BACKOFF_MIN,
+            Ok(()) => backoff = BACKOFF.build(),
             Err(Stop::LeaseLost) => return,
             Err(error) => {
                 tracing::warn!(boundary = name, %error, "a hint was not published");
                 shown.failed(RelayState::Retrying, error.to_string());
-                tokio::time::sleep(backoff).await;
-                backoff = (backoff * 2).min(BACKOFF_MAX);
+                tokio::time::sleep(backoff.next().unwrap_or(BACKOFF_MAX)).await;
                 continue;
             }
         }

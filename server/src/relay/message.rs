@@ -239,7 +239,7 @@ fn add_parts(headers: &mut HeaderMap, event: &v1::Event, omitted: &[Part]) -> By
         headers.insert("Tidemark-Write-Id", event.write_id.as_str());
         headers.insert("Content-Type", header_text(&event.content_type));
         if let Some(at) = &event.date_created {
-            let ms = at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos / 1_000_000));
+            let ms = tidemark_proto::text::times::to_ms(at);
             headers.insert(DATE, ms.to_string());
         }
     }

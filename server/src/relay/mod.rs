@@ -7,6 +7,7 @@
 //! or is exactly the event that the stream lacked next.
 
 mod checkpoint;
+mod connect_options;
 mod connection;
 mod events;
 mod hints;
@@ -19,19 +20,15 @@ mod stream;
 mod supervisor;
 mod window;
 
-pub use crate::{
-    config::{MissingStream, RelayMode},
-    relay_status::RelayStates,
-};
-pub use connection::ConnectError;
-pub(crate) use connection::check_source;
+pub use connect_options::ConnectError;
+pub(crate) use connect_options::ConnectOptions;
 
 use std::{
-    path::PathBuf,
     sync::{Arc, Weak},
     time::Duration,
 };
 
+use backon::ExponentialBuilder;
 use tidemark_proto::{ApiError, v1::RelayState};
 use tidemark_raft::{Handle, environment::Environment};
 use tokio::sync::OnceCell;
@@ -40,8 +37,9 @@ use self::{connection::Connection, message::Publisher};
 use crate::{
     api::Api,
     catalog::Catalog,
+    config::{MissingStream, RelayMode},
     lease_holder::{HeldLease, LeaseHolder},
-    relay_status::RelayStatusGuard,
+    relay_status::{RelayStates, RelayStatusGuard},
 };
 
 /// The first pause after a failure.
@@ -49,6 +47,10 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 
 /// The longest such pause.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
+
+/// The pauses after failures in a row.
+const BACKOFF: ExponentialBuilder =
+    ExponentialBuilder::new().with_min_delay(BACKOFF_MIN).with_max_delay(BACKOFF_MAX).without_max_times();
 
 /// How relays publish.
 #[derive(Clone, Debug)]
@@ -74,29 +76,6 @@ pub(crate) struct Recovery {
 
 fn entries(setting: Option<&str>) -> impl Iterator<Item = &str> {
     setting.unwrap_or_default().split(',').map(str::trim)
-}
-
-/// How NATS is reached.
-#[derive(Clone, Debug, Default)]
-pub struct ConnectOptions {
-    /// Servers.
-    pub urls: Vec<String>,
-    /// A file with a user's JWT and key.
-    pub credentials: Option<PathBuf>,
-    /// Certificates to trust beside those of the system.
-    pub tls_ca: Option<PathBuf>,
-    /// This client's certificate and key.
-    pub tls_identity: Option<(PathBuf, PathBuf)>,
-    /// Refuses a server without TLS.
-    pub require_tls: bool,
-}
-
-/// The way to NATS: made from the configuration, or handed over by the program that embeds the node.
-pub enum Source {
-    /// From the configuration.
-    Configured(ConnectOptions),
-    /// Handed over.
-    Client(async_nats::Client),
 }
 
 /// What relays work with.
@@ -149,14 +128,14 @@ impl Shared {
 /// # Errors
 ///
 /// [`ConnectError`] of files that the configuration names. A server that cannot be reached is tried again for ever.
-pub async fn start(parts: Parts, source: Source) -> Result<(), ConnectError> {
-    start_with(parts, source, Recovery::default()).await
-}
-
-pub(crate) async fn start_with(parts: Parts, source: Source, recovery: Recovery) -> Result<(), ConnectError> {
+pub(crate) async fn start(
+    parts: Parts,
+    nats: &ConnectOptions,
+    recovery: Recovery,
+) -> Result<(), ConnectError> {
     let Parts { raft, environment, leases, catalog, api, states, options } = parts;
     let node_id = raft.identity().node_id;
-    let connection = Connection::open(source, node_id, &*environment.executor, Arc::clone(&states)).await?;
+    let connection = Connection::open(nats, node_id, &*environment.executor, Arc::clone(&states)).await?;
     let shared = Arc::new(Shared {
         raft,
         leases,

@@ -11,7 +11,7 @@ use futures::{
 };
 use serde_json::Value;
 use tidemark_proto::ClusterIdentity;
-use tidemark_state_machine::{catalog::archive::ArchiveState, command::FEATURE_LEVEL_NONCE, read};
+use tidemark_state_machine::{catalog::archive::ArchiveState, read};
 use tidemark_storage::Position;
 use tokio::time::{sleep, timeout};
 
@@ -60,11 +60,8 @@ impl Owner {
 impl EventRelay {
     /// This cluster, unless it is superseded.
     pub(super) async fn own(&self) -> Result<Owner, Stop> {
-        let raft = &self.shared.raft;
         // Two restores of one backup differ only in their nonces, which they get a moment after their start.
-        while !self.api()?.reads().has_whole_identity()
-            && raft.progress().borrow().feature_level >= FEATURE_LEVEL_NONCE
-        {
+        while !self.api()?.reads().has_whole_identity() {
             sleep(BACKOFF_MIN).await;
         }
         let api = self.api()?;

@@ -20,12 +20,7 @@ use parking_lot::Mutex;
 use quick_cache::{OptionsBuilder, Weighter, sync::Cache};
 use tidemark_proto::ApiError;
 use tidemark_raft::{Handle, environment::Environment};
-use tidemark_state_machine::{
-    Boundary, Fault,
-    catalog::schemas,
-    command::{AppendRequest, FEATURE_LEVEL_RENAMES},
-    read,
-};
+use tidemark_state_machine::{Boundary, Fault, catalog::schemas, command::AppendRequest, read};
 use tidemark_storage::{BoundaryHash, EventId};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -96,20 +91,12 @@ impl Validator {
     /// That an append may be written, if that is quick to tell.
     pub(crate) fn pass_quickly(&self, boundary: &Boundary, request: &AppendRequest) -> Option<Passed> {
         let Some(id) = boundary.schemas_id else { return Some(Passed::default()) };
-        self.cache
-            .get(&request.boundary)
-            .filter(|rules| rules.is_for(id, self.is_legacy()))?
-            .pass_quickly(request)
+        self.cache.get(&request.boundary).filter(|rules| rules.revision == id)?.pass_quickly(request)
     }
 
     /// True about once a minute.
     pub(crate) fn checks_indexes(&self, boundary: BoundaryHash) -> bool {
         self.cache.get(&boundary).is_some_and(|rules| rules.checks_indexes())
-    }
-
-    /// All members must judge alike, so the rules of feature level 24 wait for it.
-    fn is_legacy(&self) -> bool {
-        self.raft.progress().borrow().feature_level < FEATURE_LEVEL_RENAMES
     }
 
     /// Runs `job` on the rules of `boundary`, or on later ones.
@@ -120,25 +107,19 @@ impl Validator {
         job: impl FnOnce(&Rules, &CancellationToken) -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
         let (cache, database, known) = (Arc::clone(&self.cache), self.raft.database(), boundary.clone());
-        let is_legacy = self.is_legacy();
         self.in_turn(boundary.hash(), deadline, move |cancelled| {
             let hash = known.hash();
-            if let Some(rules) = cache.get(&hash).filter(|rules| rules.is_for(known.revision(), is_legacy)) {
+            if let Some(rules) = cache.get(&hash).filter(|rules| rules.revision == known.revision()) {
                 return job(&rules, cancelled);
             }
             let load = || -> Result<_, Fault> {
                 let snapshot = database.snapshot()?;
-                let is_legacy = read::feature_level(&*snapshot)? < FEATURE_LEVEL_RENAMES;
-                Ok((
-                    read::boundary(&*snapshot, hash)?.unwrap_or(known),
-                    schemas::read(&*snapshot, hash)?,
-                    is_legacy,
-                ))
+                Ok((read::boundary(&*snapshot, hash)?.unwrap_or(known), schemas::read(&*snapshot, hash)?))
             };
-            let (current, row, is_legacy) = load().map_err(|fault| errors::fault(&fault))?;
-            let rules = match cache.get(&hash).filter(|rules| rules.is_for(current.revision(), is_legacy)) {
+            let (current, row) = load().map_err(|fault| errors::fault(&fault))?;
+            let rules = match cache.get(&hash).filter(|rules| rules.revision == current.revision()) {
                 Some(rules) => rules,
-                None => Arc::new(Rules::new(&current, &row, is_legacy)?),
+                None => Arc::new(Rules::new(&current, &row)?),
             };
             cache.insert(hash, Arc::clone(&rules));
             job(&rules, cancelled)

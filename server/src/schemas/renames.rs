@@ -8,7 +8,7 @@ use tidemark_schema::{Budget, Schemas, may_have_aliases, may_rename};
 use tidemark_state_machine::{
     Fault, ObservationKind, WriteContext,
     catalog::schemas::{self, SchemasRow},
-    command::{AppendRequest, FEATURE_LEVEL_RENAMES},
+    command::AppendRequest,
     context::Missed,
     erasure::{Planner, Report, Request},
     query::{Operator, Query, Tag, fields::StoreField},
@@ -77,7 +77,7 @@ pub(crate) fn erasure_planner(
 }
 
 /// About the renames that an erasure cannot follow, and the removed fields that an accepted schema requires.
-pub(crate) fn warnings(report: &Report, row: &SchemasRow) -> Vec<String> {
+pub(crate) fn warnings(report: &Report, row: &SchemasRow) -> Vec<v1::Warning> {
     let (schemas, mut budget) = (for_names(row, |_| true), Budget::full(0));
     let required = report
         .removed_from
@@ -85,9 +85,11 @@ pub(crate) fn warnings(report: &Report, row: &SchemasRow) -> Vec<String> {
         .filter(|(event_type, name)| schemas.requires(event_type, name, &mut budget));
     let required = required.map(|(event_type, name)| {
         let field = tidemark_schema::field_of(name, event_type);
-        format!("a schema requires {field}, so applications may fail to decode those events: give the field a default")
+        let message = format!("a schema requires {field}, so applications may fail to decode those events: give the field a default");
+        v1::Warning::new(v1::WarningCode::RequiredFieldRemoved, message).about(event_type)
     });
-    report.ambiguous.iter().cloned().chain(required).collect()
+    let ambiguous = report.ambiguous.iter().map(|why| v1::Warning::new(v1::WarningCode::AmbiguousName, why));
+    ambiguous.chain(required).collect()
 }
 
 /// With the boundary's latest change.
@@ -129,10 +131,7 @@ impl RenameCache {
                 renames
             }
         };
-        if !renames.has_renames()
-            || read::feature_level(source)? < FEATURE_LEVEL_RENAMES
-            || seeded!(ConditionsIgnoreRenames)
-        {
+        if !renames.has_renames() || seeded!(ConditionsIgnoreRenames) {
             return Ok(Some(Vec::new()));
         }
         Ok(missed_by(fire_if, &renames).inspect(|missed| *fire_if = fire_if.with_missed(missed)))

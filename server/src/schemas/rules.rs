@@ -30,7 +30,6 @@ pub(crate) struct Rules {
     pub(crate) revision: EventId,
     name: String,
     mode: SchemaMode,
-    is_legacy: bool,
     pub(super) schemas: Schemas,
     checked_indexes_at: Mutex<Option<Instant>>,
 }
@@ -68,19 +67,13 @@ impl Passed {
     }
 }
 
-/// `is_legacy`: some member lacks feature level 24.
-pub(crate) fn compile(row: &SchemasRow, is_legacy: bool) -> Result<Schemas, ApiError> {
-    compile_declared(row, row.schemas.len(), is_legacy)
+pub(crate) fn compile(row: &SchemasRow) -> Result<Schemas, ApiError> {
+    compile_declared(row, row.schemas.len())
 }
 
 /// As [`compile`], if only the first `stored` schemas of `row` are stored already.
-pub(crate) fn compile_declared(
-    row: &SchemasRow,
-    stored: usize,
-    is_legacy: bool,
-) -> Result<Schemas, ApiError> {
+pub(crate) fn compile_declared(row: &SchemasRow, stored: usize) -> Result<Schemas, ApiError> {
     let mut schemas = match row.mode() {
-        _ if is_legacy => Schemas::legacy(),
         SchemaMode::Strict => Schemas::strict(),
         _ => Schemas::default(),
     };
@@ -107,21 +100,15 @@ fn decode(event: &EventToAppend) -> StoredEvent {
 }
 
 impl Rules {
-    pub(super) fn new(boundary: &Boundary, row: &SchemasRow, is_legacy: bool) -> Result<Self, ApiError> {
-        let schemas =
-            if boundary.schemas_id.is_some() { compile(row, is_legacy)? } else { Schemas::default() };
+    pub(super) fn new(boundary: &Boundary, row: &SchemasRow) -> Result<Self, ApiError> {
+        let schemas = if boundary.schemas_id.is_some() { compile(row)? } else { Schemas::default() };
         Ok(Self {
             revision: boundary.revision(),
             name: boundary.definition.name.clone(),
             mode: boundary.schema_mode,
-            is_legacy,
             schemas,
             checked_indexes_at: Mutex::default(),
         })
-    }
-
-    pub(super) fn is_for(&self, revision: EventId, is_legacy: bool) -> bool {
-        self.revision == revision && (is_legacy || !self.is_legacy)
     }
 
     /// Whether it is the caller's turn to look for missing indexes.
@@ -132,8 +119,8 @@ impl Rules {
         is_due
     }
 
-    fn is_fully_strict(&self) -> bool {
-        self.mode == SchemaMode::Strict && !self.is_legacy
+    fn is_strict(&self) -> bool {
+        self.mode == SchemaMode::Strict
     }
 
     fn verdict(
@@ -146,7 +133,7 @@ impl Rules {
         let (attributes, mut unknown) =
             (&Vec::from_iter(attributes.iter().map(|one| &*one.key)), BTreeSet::new());
         let event = Event { event_type, content_type, data, attributes };
-        let verdict = self.schemas.judge(event, self.is_fully_strict().then_some(&mut unknown), budget);
+        let verdict = self.schemas.judge(event, self.is_strict().then_some(&mut unknown), budget);
         passed.has_unknown_names |= !unknown.is_empty();
         verdict
     }
@@ -168,7 +155,7 @@ impl Rules {
         queries: impl Iterator<Item = &'q Query>,
         budget: Option<&mut Budget>,
     ) -> Result<Vec<(Missed, BTreeSet<String>)>, OverBudget> {
-        if !self.is_fully_strict() || !self.schemas.has_renames() || seeded!(ConditionsIgnoreRenames) {
+        if !self.is_strict() || !self.schemas.has_renames() || seeded!(ConditionsIgnoreRenames) {
             return Ok(Vec::new());
         }
         let queries = Vec::from_iter(queries);
@@ -250,7 +237,7 @@ impl Rules {
     pub(crate) fn slip_of_field(&self, field: &str, by_name: bool, query: Option<&Query>) -> Option<String> {
         let operator = Predicate { comparison: Comparison::Exists, by_name, negated: false }.into();
         let tag = Tag { key: field.to_owned(), operator, value: String::new() };
-        let slip = self.is_fully_strict().then(|| self.schemas.slip_of_field(&tag, query))??;
+        let slip = self.is_strict().then(|| self.schemas.slip_of_field(&tag, query))??;
         Some(wording::slip(&self.name, &slip))
     }
 

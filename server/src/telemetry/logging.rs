@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use tracing_subscriber::{EnvFilter, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
 pub use super::stderr::{detach, finish};
-use super::{log_targets, repeats::Repeats, stderr::Lines};
+use super::{repeats::Repeats, stderr::Lines};
 use crate::config::{LogConfig, LogFormat};
 
 /// Why logging could not be set up.
@@ -27,7 +27,7 @@ pub enum LoggingError {
 
 /// Sends the logs of this process to standard error, in the configured form. Once per process.
 pub fn init(config: &LogConfig) -> Result<(), LoggingError> {
-    let filter = EnvFilter::try_new(log_targets::expand(&config.level))
+    let filter = EnvFilter::try_new(&config.level)
         .map_err(|source| LoggingError::Filter { filter: config.level.clone(), source })?;
     let registry = tracing_subscriber::registry().with(filter).with(Repeats::default());
     match config.format {

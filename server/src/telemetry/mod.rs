@@ -1,7 +1,6 @@
 //! Logging, traces, and the histograms in which each part times its work.
 
 pub(crate) mod durations;
-mod log_targets;
 pub mod logging;
 pub(crate) mod recent_count;
 mod repeats;

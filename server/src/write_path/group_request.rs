@@ -1,13 +1,11 @@
 //! The commands of consumer groups on their way into the log, and what they answer.
 
 use prost::Message;
-use tidemark_raft::Handle;
 use tidemark_state_machine::{
     Command, CreateGroupOutcome, DeleteGroupOutcome, FloorOutcome, GroupSettled, Outcome, ParkedOutcome,
     RemoveSettledOutcome,
     command::{
-        AdvanceFloors, ChangeGroups, CreateGroup, DeleteGroup, FEATURE_LEVEL_INCARNATIONS, GroupChange,
-        ParkedRange, Settle, Trim,
+        AdvanceFloors, ChangeGroups, CreateGroup, DeleteGroup, GroupChange, ParkedRange, Settle, Trim,
     },
 };
 use tidemark_storage::EventId;
@@ -66,11 +64,8 @@ pub enum GroupAnswer {
 }
 
 impl GroupRequest {
-    /// Limits the request to these incarnations, one for each group that it names, if all members can apply that.
-    pub(crate) fn within(self, incarnations: Vec<EventId>, raft: &Handle) -> Self {
-        if raft.progress().borrow().feature_level < FEATURE_LEVEL_INCARNATIONS {
-            return self;
-        }
+    /// Limits the request to these incarnations, one for each group that it names.
+    pub(crate) fn within(self, incarnations: Vec<EventId>) -> Self {
         let term = self.term();
         let change = match self {
             Self::Delete(delete) => GroupChange::Delete(delete),

@@ -13,6 +13,7 @@ mod lanes;
 
 use std::{sync::Arc, time::Duration};
 
+use tidemark_proto::ApiError;
 use tidemark_raft::{Handle, Leadership, Progress, environment::Environment};
 use tidemark_state_machine::{
     AppendOutcome, AppendRejection,
@@ -185,7 +186,11 @@ impl HistoryChecker {
         if self.raft.drain().lacks_indexes() && tokio::time::timeout(patience, handed_over).await.is_ok() {
             return Err(SubmitError::NotLeader);
         }
-        Ok(WriteAnswer::Refused(api_error(error).with_unfinished_index(Some(&name))))
+        let mut refusal = api_error(error);
+        if let ApiError::ScanBudgetExceeded { unfinished_index, .. } = &mut refusal {
+            *unfinished_index = Some(name);
+        }
+        Ok(WriteAnswer::Refused(refusal))
     }
 }
 

@@ -8,7 +8,6 @@ mod disk_space;
 mod forwarding;
 mod group_request;
 mod history_check;
-mod level_gate;
 mod quotas;
 mod request;
 mod router;
@@ -116,7 +115,7 @@ impl WritePath {
     }
 
     /// Counters of the sequencer since the start.
-    pub fn sequencer_stats(&self) -> &SequencerStats {
+    pub(crate) fn sequencer_stats(&self) -> &SequencerStats {
         self.inner.sequencer.stats()
     }
 

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use tidemark_proto::{ApiError, LeaderHint, LimitKind, UnknownCause};
+use tidemark_proto::{ApiError, LeaderHint, UnknownCause};
 use tidemark_raft::{Handle, Leadership, environment::Environment};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     SaveTrace, WritePath,
     forwarding::Forwarder,
-    level_gate,
     request::{SubmitError, WriteAnswer, WriteRequest},
 };
 
@@ -34,11 +33,6 @@ impl Router {
     /// The write path of this node.
     pub fn write_path(&self) -> &WritePath {
         &self.write_path
-    }
-
-    #[doc(hidden)]
-    pub fn checker(&self) -> &WritePath {
-        self.write_path()
     }
 
     /// Whether this node's requests do not reach its leader, although that one's heartbeats arrive.
@@ -66,9 +60,6 @@ impl Router {
         trace: Option<&SaveTrace<'_>>,
         deadline: Instant,
     ) -> Result<WriteAnswer, ApiError> {
-        if let Some(level) = level_gate::ahead(&self.raft, &request) {
-            Box::pin(self.await_level(level, deadline)).await?;
-        }
         let mut leadership = self.leadership.clone();
         loop {
             let current = *leadership.borrow_and_update();
@@ -103,21 +94,6 @@ impl Router {
         }
     }
 
-    /// Whether a request may use what it could also do without. It waits only for an agreement that is on its way, as in a new cluster.
-    pub(crate) async fn has_level(&self, level: u32, deadline: Instant) -> bool {
-        self.raft.progress().borrow().feature_level >= level
-            || super::feature_levels::levels(&self.raft).all(|(_, known)| known >= level)
-                && Box::pin(self.await_level(level, deadline)).await.is_ok()
-    }
-
-    /// Ends when this node knows that all members support the feature `level`.
-    pub(crate) async fn await_level(&self, level: u32, deadline: Instant) -> Result<(), ApiError> {
-        if self.raft.progress().borrow().feature_level >= level {
-            return Ok(());
-        }
-        level_gate::await_agreement(&self.raft, level, deadline).await
-    }
-
     fn no_leader(&self, leadership: Leadership) -> ApiError {
         match leadership {
             Leadership::Following { leader } => ApiError::NotLeader {
@@ -136,17 +112,17 @@ pub(crate) fn api_error(error: SubmitError) -> ApiError {
     match error {
         SubmitError::NotLeader => ApiError::NotLeader { leader: None },
         SubmitError::NoQuorum => ApiError::NoQuorum,
-        SubmitError::QueueFull { limit, maximum, actual } => {
-            ApiError::LimitExceeded { limit: limit.to_owned(), maximum, actual, kind: LimitKind::Queue }
-        }
-        SubmitError::TooLarge { limit, maximum, actual } => {
-            ApiError::LimitExceeded { limit: limit.to_owned(), maximum, actual, kind: LimitKind::Size }
-        }
+        SubmitError::QueueFull { limit, maximum, actual } => ApiError::full(limit, maximum, actual),
+        SubmitError::TooLarge { limit, maximum, actual } => ApiError::too_large(limit, maximum, actual),
         // The write path handles this itself, by checking again.
         SubmitError::TailTooLong => ApiError::Internal { what: "check a condition again".to_owned() },
-        SubmitError::OverBudget { limit, maximum, index, fields } => {
-            ApiError::ScanBudgetExceeded { limit: limit.to_owned(), maximum, index, fields }
-        }
+        SubmitError::OverBudget { limit, maximum, index, fields } => ApiError::ScanBudgetExceeded {
+            limit: limit.to_owned(),
+            maximum,
+            index,
+            fields,
+            unfinished_index: None,
+        },
         SubmitError::MemberOutdated { node_id, level, needed } => {
             ApiError::MemberOutdated { node_id, feature_level: level, needed_level: needed }
         }

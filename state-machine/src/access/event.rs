@@ -128,11 +128,6 @@ impl AccessEvent {
     }
 }
 
-/// Whether an encoded event of the catalog is about access, which older releases cannot make sense of.
-pub(crate) fn is_about_access(stored: &Bytes) -> bool {
-    StoredEvent::decode(stored.clone()).is_ok_and(|stored| Subject::of(&stored).is_some())
-}
-
 impl Subject {
     /// That of an event of the catalog; nothing if it is about a boundary.
     pub fn of(stored: &StoredEvent) -> Option<Self> {

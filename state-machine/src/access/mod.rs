@@ -13,7 +13,6 @@ pub mod rows;
 mod rules;
 
 pub(crate) use change::{forget_quota, take_effect};
-pub(crate) use event::is_about_access;
 pub use event::{AccessEvent, SUBJECT_ATTRIBUTE, Subject, Verifier};
 pub use rules::{Refusal, check};
 

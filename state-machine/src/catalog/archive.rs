@@ -73,16 +73,6 @@ impl ArchiveEvent {
     }
 }
 
-/// Whether an encoded event needs feature level 23.
-pub(crate) fn is_about_archive(stored: &Bytes) -> bool {
-    StoredEvent::decode(stored.clone()).is_ok_and(|event| ArchiveEvent::parse(&event).is_some())
-}
-
-/// Whether an encoded event needs feature level 25.
-pub(crate) fn is_promotion(stored: &Bytes) -> bool {
-    StoredEvent::decode(stored.clone()).is_ok_and(|event| event.event_type == PROMOTED)
-}
-
 /// The row; the default if no archive was ever started.
 pub fn read(source: &(impl Read + ?Sized)) -> Result<ArchiveRow, Fault> {
     let key = tables::archive_key();

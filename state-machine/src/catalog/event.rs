@@ -169,33 +169,8 @@ impl Boundary {
     }
 }
 
-/// Whether an encoded event needs feature level 14.
-pub(crate) fn is_about_retention(stored: &Bytes) -> bool {
-    match parse(stored) {
-        Some(CatalogEvent::Created(definition) | CatalogEvent::ImportBegun(definition)) => {
-            !definition.policy.is_default()
-        }
-        event => matches!(event, Some(CatalogEvent::Changed { .. })),
-    }
-}
-
 fn keeps_everything(retention: &Retention) -> bool {
     *retention == Retention::Everything
-}
-
-/// Whether an encoded event creates a boundary that does not keep everything.
-pub(crate) fn removes_settled(stored: &Bytes) -> bool {
-    matches!(parse(stored), Some(CatalogEvent::Created(definition)) if !keeps_everything(&definition.retention))
-}
-
-/// Whether an encoded event is about the import of a boundary, which older releases cannot make sense of.
-pub(crate) fn is_about_import(stored: &Bytes) -> bool {
-    matches!(parse(stored), Some(CatalogEvent::ImportBegun(_) | CatalogEvent::Imported { .. }))
-}
-
-fn parse(stored: &Bytes) -> Option<CatalogEvent> {
-    let event = StoredEvent::decode(stored.clone()).ok()?;
-    CatalogEvent::parse(&event.event_type, &event.data).ok()
 }
 
 /// `data` of all others.
@@ -412,10 +387,6 @@ mod tests {
         let data = event.data();
         assert!(data.ends_with(br#","retention":"until_settled"}"#), "{data:?}");
         assert_eq!(CatalogEvent::parse(CREATED, &data), Ok(event.clone()));
-        assert!(removes_settled(&event.to_event(String::new(), Bytes::new()).stored));
-        assert!(
-            !all().iter().any(|event| removes_settled(&event.to_event(String::new(), Bytes::new()).stored))
-        );
     }
 
     #[test]

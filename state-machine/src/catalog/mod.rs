@@ -27,11 +27,8 @@ pub mod schemas;
 use tidemark_storage::BoundaryHash;
 
 pub(crate) use change::{admit, begin_life, take_effect};
+pub(crate) use event::to_save;
 pub use event::{BoundaryLife, CatalogEvent, MalformedCatalogEvent, NAME_ATTRIBUTE};
-pub(crate) use event::{is_about_import, is_about_retention, removes_settled, to_save};
-
-#[doc(hidden)]
-pub use BoundaryLife as Life;
 
 /// The boundary whose events are the catalog. It comes with the cluster.
 pub const ADMIN_BOUNDARY: &str = tidemark_proto::names::ADMIN_BOUNDARY;

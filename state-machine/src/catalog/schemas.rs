@@ -197,13 +197,3 @@ impl Boundary {
         self.schemas_id = (row.mode() != SchemaMode::Off).then_some(position.parts().1);
     }
 }
-
-/// Whether an encoded event needs feature level 24.
-pub(crate) fn is_withdrawal(stored: &Bytes) -> bool {
-    StoredEvent::decode(stored.clone()).is_ok_and(|event| event.event_type == WITHDRAWN)
-}
-
-/// Whether an encoded event needs feature level 22.
-pub(crate) fn is_about_schemas(stored: &Bytes) -> bool {
-    StoredEvent::decode(stored.clone()).is_ok_and(|event| EVENT_TYPES.contains(&&*event.event_type))
-}

@@ -7,12 +7,9 @@ use prost::Message;
 use tidemark_proto::record;
 use tidemark_storage::{BoundaryHash, EventId, tables::KEY_HASH_LENGTH};
 
-use super::{
-    FEATURE_LEVEL_AGREED, FEATURE_LEVEL_CONDITIONAL, FEATURE_LEVEL_CONTEXTS, FEATURE_LEVEL_FIRST,
-    FEATURE_LEVEL_GROUPS, FEATURE_LEVEL_LEASES, FEATURE_LEVEL_SCHEDULES, checked_id, checked_time,
-};
+use super::{FEATURE_LEVEL_BASELINE, checked_id, checked_time};
 use crate::{
-    access::{self, Verifier},
+    access::Verifier,
     catalog,
     context::{Basis, CheckedHistory, WriteContext},
     fault::Malformed,
@@ -127,7 +124,7 @@ impl AppendBatch {
         group_id: u32,
     ) -> Bytes {
         let batch = to_record(time_ms, first_event_id, requests);
-        super::encode(record::command::Kind::AppendBatch(batch), feature_level(requests), group_id)
+        super::encode(record::command::Kind::AppendBatch(batch), FEATURE_LEVEL_BASELINE, group_id)
     }
 
     pub(super) fn to_record(&self) -> record::AppendBatch {
@@ -159,52 +156,6 @@ pub(super) fn check_batch<R: Borrow<AppendRequest>>(
 }
 
 impl AppendRequest {
-    /// The feature level that a replica must support to apply this request.
-    pub fn feature_level(&self) -> u32 {
-        if self.writes_to_catalog(crate::scrub::is_full_request) {
-            super::FEATURE_LEVEL_LARGE_STORES
-        } else if self.has_alias() {
-            super::FEATURE_LEVEL_ALIASES
-        } else if self.basis().is_some() {
-            super::FEATURE_LEVEL_FAILOVER
-        } else if self.events.first().is_some_and(|event| crate::stored_event::is_traced(&event.stored)) {
-            // All events of a save have its trace, or none.
-            super::FEATURE_LEVEL_TRACES
-        } else if self.writes_to_catalog(catalog::archive::is_promotion) {
-            super::FEATURE_LEVEL_SITES
-        } else if self.writes_to_catalog(catalog::schemas::is_withdrawal) {
-            super::FEATURE_LEVEL_RENAMES
-        } else if self.writes_to_catalog(catalog::archive::is_about_archive) {
-            super::FEATURE_LEVEL_ARCHIVE
-        } else if self.writes_to_catalog(catalog::schemas::is_about_schemas) {
-            super::FEATURE_LEVEL_SCHEMAS
-        } else if self.writes_to_catalog(crate::erasure::is_about_erasure) {
-            super::FEATURE_LEVEL_ERASURE
-        } else if self.writes_to_catalog(crate::scrub::is_about_scrub) {
-            super::FEATURE_LEVEL_SCRUB
-        } else if self.writes_to_catalog(catalog::is_about_retention) {
-            super::FEATURE_LEVEL_RETENTION
-        } else if self.writes_to_catalog(access::is_about_access) {
-            super::FEATURE_LEVEL_ACCESS
-        } else if self.is_extended() {
-            super::FEATURE_LEVEL_NAMES
-        } else if self.writes_to_catalog(catalog::is_about_import) {
-            FEATURE_LEVEL_AGREED
-        } else if self.has_conditional() {
-            FEATURE_LEVEL_CONDITIONAL
-        } else if self.needs_groups() {
-            FEATURE_LEVEL_GROUPS
-        } else if self.needs_schedules() {
-            FEATURE_LEVEL_SCHEDULES
-        } else if self.fence.is_some() {
-            FEATURE_LEVEL_LEASES
-        } else if self.needs_contexts() {
-            FEATURE_LEVEL_CONTEXTS
-        } else {
-            FEATURE_LEVEL_FIRST
-        }
-    }
-
     /// Adds an encoded trace context to each event, unless the request would then have more than `bytes_max`.
     pub fn add_trace(&mut self, trace: Bytes, bytes_max: u64) {
         let field = record::StoredEvent { trace, ..Default::default() }.encode_to_vec();
@@ -216,43 +167,8 @@ impl AppendRequest {
         }
     }
 
-    /// Whether its tracked source has an alias.
-    pub fn has_alias(&self) -> bool {
-        self.tracking.as_ref().is_some_and(|tracking| tracking.alias.is_some())
-    }
-
     fn basis(&self) -> Option<Basis> {
         self.context.as_ref()?.basis()
-    }
-
-    fn writes_to_catalog(&self, is_meant: fn(&Bytes) -> bool) -> bool {
-        self.boundary == catalog::admin_hash() && self.events.iter().any(|event| is_meant(&event.stored))
-    }
-
-    fn is_extended(&self) -> bool {
-        let of_event = |event: &EventToAppend| {
-            event.fire_if.as_ref().is_some_and(WriteContext::is_extended)
-                || crate::stored_event::repeats_an_attribute(&event.stored)
-        };
-        self.context.as_ref().is_some_and(WriteContext::is_extended) || self.events.iter().any(of_event)
-    }
-
-    /// Whether it creates a boundary that older releases would keep everything of.
-    fn needs_groups(&self) -> bool {
-        self.boundary == catalog::admin_hash()
-            && self.events.iter().any(|event| catalog::removes_settled(&event.stored))
-    }
-
-    fn has_conditional(&self) -> bool {
-        self.events.iter().any(|event| event.fire_if.is_some())
-    }
-
-    fn needs_schedules(&self) -> bool {
-        self.events.iter().any(|event| event.due != Due::Now || event.ttl_ms.is_some())
-    }
-
-    fn needs_contexts(&self) -> bool {
-        self.context.is_some() || self.tracking.is_some()
     }
 
     /// Checks that the leader that proposed the request has checked its context.
@@ -367,12 +283,6 @@ fn convert_all<R, T>(
         converted.push(convert(record)?);
     }
     Ok(converted)
-}
-
-/// The feature level that a replica must support to apply all of `requests`.
-pub fn feature_level<R: Borrow<AppendRequest>>(requests: &[R]) -> u32 {
-    let levels = requests.iter().map(|request| request.borrow().feature_level());
-    levels.max().unwrap_or(FEATURE_LEVEL_FIRST)
 }
 
 fn to_record<R: Borrow<AppendRequest>>(

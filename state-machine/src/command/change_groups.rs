@@ -6,10 +6,7 @@
 use tidemark_proto::record::{self, change_groups::Change};
 use tidemark_storage::{EventId, Position};
 
-use super::{
-    AdvanceFloors, DeleteGroup, FEATURE_LEVEL_INCARNATIONS, FEATURE_LEVEL_RETENTION, ParkedRange, Settle,
-    checked_id, checked_time,
-};
+use super::{AdvanceFloors, DeleteGroup, ParkedRange, Settle, checked_id, checked_time};
 use crate::{
     consumer_group::{GroupDefinition, GroupLife},
     context::position_to_record,
@@ -78,18 +75,6 @@ impl UpdateGroup {
 }
 
 impl ChangeGroups {
-    /// The feature level that a replica must support to apply it.
-    pub fn feature_level(&self) -> u32 {
-        match &self.change {
-            GroupChange::Update(update) if update.changes_query || update.skip_to.is_some() => {
-                super::FEATURE_LEVEL_APPLICATIONS
-            }
-            GroupChange::Update(_) => FEATURE_LEVEL_RETENTION,
-            GroupChange::HandOver(_) => super::FEATURE_LEVEL_FAILOVER,
-            _ => FEATURE_LEVEL_INCARNATIONS,
-        }
-    }
-
     /// The command with the leader's stamp, in milliseconds since 1970.
     #[must_use]
     pub fn stamped(mut self, time_ms: u64) -> Self {

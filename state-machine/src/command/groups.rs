@@ -122,12 +122,6 @@ pub struct ParkedRange {
 }
 
 impl CreateGroup {
-    /// The feature level that a replica must support to apply it.
-    pub fn feature_level(&self) -> u32 {
-        let is_extended = self.definition.query.as_ref().is_some_and(|query| query.is_extended());
-        if is_extended { super::FEATURE_LEVEL_NAMES } else { super::FEATURE_LEVEL_GROUPS }
-    }
-
     /// The command as it is forwarded and logged.
     pub fn to_record(&self) -> record::CreateGroup {
         record::CreateGroup {

@@ -35,15 +35,6 @@ pub struct DropIndex {
 }
 
 impl CreateIndex {
-    /// The feature level that a replica must support to apply it.
-    pub fn feature_level(&self) -> u32 {
-        if self.definition.holds_events {
-            return super::FEATURE_LEVEL_HELD_EVENTS;
-        }
-        let is_extended = self.definition.condition.as_ref().is_some_and(|query| query.is_extended());
-        if is_extended { super::FEATURE_LEVEL_NAMES } else { super::FEATURE_LEVEL_CONTEXTS }
-    }
-
     /// The command as it is forwarded and logged.
     pub fn to_record(&self) -> record::CreateIndex {
         record::CreateIndex {

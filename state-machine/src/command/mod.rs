@@ -12,6 +12,7 @@ mod erase_rows;
 mod groups;
 mod import;
 mod indexes;
+mod levels;
 mod positions;
 mod proposed;
 mod trim;
@@ -28,9 +29,7 @@ use crate::{
     positions::place_from_record,
 };
 
-#[doc(hidden)]
-pub use crate::boundary::{BoundaryDefinition, Retention};
-pub use append::{AppendBatch, AppendRequest, Due, EventToAppend, Idempotency, Tracking, feature_level};
+pub use append::{AppendBatch, AppendRequest, Due, EventToAppend, Idempotency, Tracking};
 pub use change_groups::{ChangeGroups, GroupChange, UpdateGroup};
 pub use conditional::{FireOrDrop, Resolution, ResolveConditional};
 pub use create_boundary::CreateBoundary;
@@ -41,112 +40,10 @@ pub use groups::{
 };
 pub use import::{IMPORTED_ID_MAX, ImportRows};
 pub use indexes::{CreateIndex, DropIndex};
+pub use levels::*;
 pub use positions::{CommitPositions, PositionAction, PositionCommit, ReportedHealth};
 pub use proposed::ProposedBatch;
 pub use trim::{Trim, TrimStep};
-
-#[doc(hidden)]
-pub use Trim as RemoveSettled;
-
-/// The first feature level: unconditional append batches, ticks and digests.
-pub const FEATURE_LEVEL_FIRST: u32 = 1;
-
-/// The feature level of saves with a context or tracking, and of indexes.
-pub const FEATURE_LEVEL_CONTEXTS: u32 = 2;
-
-/// The feature level of leases, of what is done under one, and of the catalog.
-pub const FEATURE_LEVEL_LEASES: u32 = 3;
-
-/// The feature level of positions that readers commit.
-pub const FEATURE_LEVEL_POSITIONS: u32 = 4;
-
-/// The feature level of events that happen later or expire.
-pub const FEATURE_LEVEL_SCHEDULES: u32 = 5;
-
-/// The feature level of consumer groups, and of boundaries that keep events until they are settled.
-pub const FEATURE_LEVEL_GROUPS: u32 = 6;
-
-/// The feature level of events that happen later only if facts hold then.
-pub const FEATURE_LEVEL_CONDITIONAL: u32 = 7;
-
-/// The feature level of nodes that join a cluster.
-pub const FEATURE_LEVEL_MEMBERS: u32 = 8;
-
-/// The feature level from which on members agree on levels, and of boundaries that are imported.
-pub const FEATURE_LEVEL_AGREED: u32 = 9;
-
-/// The feature level of changes of consumer groups that name the incarnations of their boundaries.
-pub const FEATURE_LEVEL_INCARNATIONS: u32 = 10;
-
-/// The feature level of tags by name, of `prefix`, `exists`, `not` and `after`, and of attributes with several values.
-pub const FEATURE_LEVEL_NAMES: u32 = 11;
-
-/// The feature level of users, roles, tokens, the mode of access, and quotas.
-pub const FEATURE_LEVEL_ACCESS: u32 = 12;
-
-/// The feature level of the random part of a cluster's identity.
-pub const FEATURE_LEVEL_NONCE: u32 = 13;
-
-/// The feature level of limits and holds, and of changes of boundaries, groups and stored positions.
-pub const FEATURE_LEVEL_RETENTION: u32 = 14;
-
-/// The feature level of scrubs.
-pub const FEATURE_LEVEL_SCRUB: u32 = 15;
-
-/// The feature level of erasures.
-pub const FEATURE_LEVEL_ERASURE: u32 = 16;
-
-/// The feature level of events with a trace context, which earlier releases would drop when they encode an event again.
-pub const FEATURE_LEVEL_TRACES: u32 = 17;
-
-/// The feature level of imported events with the id 0.
-pub const FEATURE_LEVEL_EVENT_ID_ZERO: u32 = 18;
-
-/// The feature level at which retention and erasure remove only what they announce.
-pub const FEATURE_LEVEL_PREVIEWS: u32 = 19;
-
-/// The feature level of fingerprints, the failures of subscribers, and changes of a group's query or backlog.
-pub const FEATURE_LEVEL_APPLICATIONS: u32 = 20;
-
-/// The feature level of schemas.
-pub const FEATURE_LEVEL_SCHEMAS: u32 = 22;
-
-/// The feature level of the archive.
-pub const FEATURE_LEVEL_ARCHIVE: u32 = 23;
-
-/// Conditional events follow renames, and schemas can be withdrawn.
-pub const FEATURE_LEVEL_RENAMES: u32 = 24;
-
-/// The catalog records promotions.
-pub const FEATURE_LEVEL_SITES: u32 = 25;
-
-/// The timeline records the expiry of an ancestor's last event.
-pub const FEATURE_LEVEL_EXPIRED_ANCESTORS: u32 = 26;
-
-/// Leaders hand ordered groups over, and appends can have a basis.
-pub const FEATURE_LEVEL_FAILOVER: u32 = 27;
-
-/// A tracked source can have an alias.
-pub const FEATURE_LEVEL_ALIASES: u32 = 28;
-
-/// Databases may use zstd, bases share their parts, and a scrub can be a full one.
-pub const FEATURE_LEVEL_LARGE_STORES: u32 = tidemark_storage::tables::ZSTD_FEATURE_LEVEL;
-
-/// A newly declared schema is binding.
-pub const FEATURE_LEVEL_BINDING_SCHEMAS: u32 = 30;
-
-/// A quota outlives its boundary, and counts conditions and tracked sources.
-pub const FEATURE_LEVEL_QUOTAS: u32 = 31;
-
-/// An index can hold its events.
-pub const FEATURE_LEVEL_HELD_EVENTS: u32 = 32;
-
-/// The newest feature level that this build can apply.
-pub const FEATURE_LEVEL: u32 = FEATURE_LEVEL_HELD_EVENTS;
-
-/// Every release that a member of a cluster can have supports this level. Newer commands enter the log once all members have
-/// agreed on their level.
-pub const FEATURE_LEVEL_COMMON: u32 = FEATURE_LEVEL_MEMBERS;
 
 /// Largest time that an entry may carry, in milliseconds. Far above every real clock; it leaves room for delays
 /// and retentions to be added without overflow.
@@ -289,7 +186,7 @@ pub struct GiveNodeIds {
     pub count: u32,
 }
 
-/// Lets commands up to this feature level into the log: every member has said that it can apply them.
+/// Lets commands up to this feature level into the log. Above the baseline, every member has said that it can apply them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RaiseFeatureLevel {
     /// The level; a lower one than before changes nothing.
@@ -337,38 +234,9 @@ impl Command {
     /// The feature level that a replica must support to apply this command.
     pub fn feature_level(&self) -> u32 {
         match self {
-            Self::AppendBatch(batch) => append::feature_level(&batch.requests),
-            Self::ImportRows(import) => import.feature_level(),
-            Self::CreateGroup(create) => create.feature_level(),
-            Self::CreateIndex(create) => create.feature_level(),
-            Self::RaiseFeatureLevel(_) => FEATURE_LEVEL_AGREED,
-            Self::SetClusterNonce(_) => FEATURE_LEVEL_NONCE,
-            Self::ChangeGroups(change) => change.feature_level(),
-            Self::RemoveSettled(Trim { step: Some(_), .. }) => FEATURE_LEVEL_RETENTION,
-            Self::GiveNodeIds(_) => FEATURE_LEVEL_MEMBERS,
-            Self::ResolveConditional(resolve)
-                if resolve.resolutions.iter().any(|one| !one.missed.is_empty()) =>
-            {
-                FEATURE_LEVEL_RENAMES
-            }
-            Self::ResolveConditional(_)
-            | Self::ChangeScheduled(ChangeScheduled { event: ScheduledEvent::Conditional(_), .. }) => {
-                FEATURE_LEVEL_CONDITIONAL
-            }
-            Self::DeleteGroup(_)
-            | Self::Settle(_)
-            | Self::AdvanceFloors(_)
-            | Self::ReplayParked(_)
-            | Self::PurgeParked(_)
-            | Self::RemoveSettled(_) => FEATURE_LEVEL_GROUPS,
-            Self::ChangeScheduled(_) | Self::Sweep(_) => FEATURE_LEVEL_SCHEDULES,
-            Self::CommitPositions(commit) => commit.feature_level(),
-            Self::AcquireLease(_) | Self::RenewLeases(_) | Self::ReleaseLease(_) | Self::Bootstrap(_) => {
-                FEATURE_LEVEL_LEASES
-            }
-            Self::EraseBoundary(erase) => erase.feature_level(),
-            Self::DropIndex(_) => FEATURE_LEVEL_CONTEXTS,
-            Self::Tick(_) | Self::Digest(_) | Self::CreateBoundary(_) => FEATURE_LEVEL_FIRST,
+            // A member that lacks the level must stop here, because it would apply later entries by its own rules.
+            Self::RaiseFeatureLevel(raise) => raise.level.max(FEATURE_LEVEL_BASELINE),
+            _ => FEATURE_LEVEL_BASELINE,
         }
     }
 
@@ -426,10 +294,10 @@ impl Command {
     /// make the replicas differ.
     pub fn decode(entry: Bytes, group_id: u32) -> Result<Self, Fault> {
         let command = record::Command::decode(entry).map_err(|source| Fault::Undecodable { source })?;
-        if command.feature_level > FEATURE_LEVEL {
+        if command.feature_level > FEATURE_LEVEL_MAX {
             return Err(Fault::UnknownCommand {
                 level_needed: command.feature_level,
-                level_supported: FEATURE_LEVEL,
+                level_supported: FEATURE_LEVEL_MAX,
             });
         }
         if command.group_id != group_id {
@@ -507,11 +375,6 @@ impl Command {
 }
 
 impl EraseBoundary {
-    /// The feature level that a replica must support to apply it.
-    pub fn feature_level(&self) -> u32 {
-        if self.rows.is_some() { FEATURE_LEVEL_ERASURE } else { FEATURE_LEVEL_LEASES }
-    }
-
     /// The command as it is forwarded and logged.
     pub fn to_record(&self) -> record::EraseBoundary {
         record::EraseBoundary {

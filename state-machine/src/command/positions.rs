@@ -5,9 +5,7 @@ use tidemark_storage::{BoundaryHash, EventId, Position};
 
 pub use record::position_commit::Action as PositionAction;
 
-use super::{
-    FEATURE_LEVEL_APPLICATIONS, FEATURE_LEVEL_POSITIONS, FEATURE_LEVEL_RETENTION, checked_id, checked_time,
-};
+use super::{checked_id, checked_time};
 use crate::{
     context::position_to_record,
     fault::Malformed,
@@ -61,20 +59,6 @@ pub enum ReportedHealth {
 }
 
 impl CommitPositions {
-    /// The feature level that a replica must support to apply it.
-    pub fn feature_level(&self) -> u32 {
-        let levels = self.commits.iter().map(|commit| match commit.action {
-            _ if commit.health != ReportedHealth::Unchanged => FEATURE_LEVEL_APPLICATIONS,
-            PositionAction::Replace => FEATURE_LEVEL_APPLICATIONS,
-            PositionAction::Rewind | PositionAction::Delete => FEATURE_LEVEL_RETENTION,
-            PositionAction::Advance => FEATURE_LEVEL_POSITIONS,
-        });
-        levels
-            .chain(self.archive.as_ref().map(|_| super::FEATURE_LEVEL_ARCHIVE))
-            .max()
-            .unwrap_or(FEATURE_LEVEL_POSITIONS)
-    }
-
     /// The command as it is forwarded and logged.
     pub fn to_record(&self) -> record::CommitPositions {
         record::CommitPositions {

@@ -53,7 +53,7 @@ pub use read::{
 };
 pub use retention::removable;
 pub use rows::{Group, GroupProgress, Parked, Retry, SettledRange};
-pub(crate) use rows::{erase_reason, has_loss, is_extended, is_intact, is_revised};
+pub(crate) use rows::{erase_reason, is_intact};
 
 /// Maximum number of groups of one boundary, including those whose rows are being removed. Each gets every event,
 /// so a much higher limit would cost more than the boundary itself.

@@ -210,28 +210,6 @@ pub(crate) fn erase_reason(
     Ok(!reason.is_empty())
 }
 
-/// Whether a row of the table holds a query that needs [feature level 11](crate::command::FEATURE_LEVEL_NAMES).
-pub(crate) fn is_extended(physical: &[u8], value: &[u8]) -> bool {
-    matches!(tables::parse_group_row(physical), Ok(GroupRow::Group))
-        && Group::decode(physical, value)
-            .is_ok_and(|group| group.definition.query.is_some_and(|query| query.is_extended()))
-}
-
-/// Whether a row of the table is of a group that was changed or rewound, which needs feature level 14.
-pub(crate) fn is_revised(physical: &[u8], value: &[u8]) -> bool {
-    matches!(tables::parse_group_row(physical), Ok(GroupRow::Group))
-        && Group::decode(physical, value)
-            .is_ok_and(|group| group.life.revision > 0 || group.original.is_some())
-}
-
-/// Whether a row is the progress of a group that records a loss or a lowered timeout, which needs feature level 27.
-pub(crate) fn has_loss(physical: &[u8], value: &[u8]) -> bool {
-    physical.first() == Some(&tables::CONSUMER_GROUPS)
-        && matches!(tables::parse_group_row(physical), Ok(GroupRow::Progress))
-        && GroupProgress::decode(physical, value)
-            .is_ok_and(|progress| progress.lost_to.is_some() || progress.held_until_ms > 0)
-}
-
 /// Whether a row of the table is well formed.
 pub(crate) fn is_intact(physical: &[u8], value: &[u8]) -> bool {
     match tables::parse_group_row(physical) {

@@ -70,11 +70,6 @@ impl ErasureEvent {
     }
 }
 
-/// Whether an encoded event needs feature level 16.
-pub(crate) fn is_about_erasure(stored: &Bytes) -> bool {
-    StoredEvent::decode(stored.clone()).is_ok_and(|event| ErasureEvent::parse(&event).is_some())
-}
-
 /// The lease that a node holds while it runs the erasure. It fences the events and the steps.
 pub fn lease_name(id: &str) -> LeaseName {
     LeaseName::duty(format!("erasure/{id}"))

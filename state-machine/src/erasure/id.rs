@@ -11,14 +11,10 @@ use super::{Field, Selection};
 /// The time of the dry run in 12 hexadecimal digits, a random number in 4, and the three numbers of a [`Reach`] in 8 each.
 const DIGITS: usize = 40;
 
-/// The id of a dry run at `until_ms`. Without `reach` it confirms any request.
-pub fn new_id(until_ms: u64, random: u32, reach: Option<&Reach>) -> String {
-    match reach.map(Reach::numbers) {
-        Some([subject, events, all]) => {
-            format!("{until_ms:012x}{:04x}{subject:08x}{events:08x}{all:08x}", random as u16)
-        }
-        None => format!("{until_ms:012x}{random:08x}"),
-    }
+/// The id of a dry run at `until_ms`. It confirms only a request with this `reach`.
+pub fn new_id(until_ms: u64, random: u32, reach: &Reach) -> String {
+    let [subject, events, all] = reach.numbers();
+    format!("{until_ms:012x}{:04x}{subject:08x}{events:08x}{all:08x}", random as u16)
 }
 
 /// The time of the dry run; nothing if this is no id.
@@ -28,7 +24,8 @@ pub fn time_of(id: &str) -> Option<u64> {
     }
     let (time, random) = id.split_at_checked(id.len().checked_sub(8)?)?;
     let (until_ms, random) = (u64::from_str_radix(time, 16).ok()?, u32::from_str_radix(random, 16).ok()?);
-    (new_id(until_ms, random, None) == id).then_some(until_ms)
+    // Records of erasures below feature level 19 have this shorter form.
+    (format!("{until_ms:012x}{random:08x}") == id).then_some(until_ms)
 }
 
 fn numbers_of(id: &str) -> Option<[u32; 3]> {

@@ -20,7 +20,6 @@ mod tests;
 mod unmatched;
 mod values;
 
-pub(crate) use catalog::is_about_erasure;
 pub use catalog::{
     ErasureEvent, ErasureRow, ErasureState, find, is_in_effect, lease_name, state_of, visit_newest,
 };

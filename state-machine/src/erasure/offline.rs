@@ -8,7 +8,7 @@ use super::{ErasureRow, PlanError, Planner, Report, Request, find, rows, time_of
 use crate::{
     boundary::BoundaryState,
     boundary_rows::erase_from,
-    command::{FEATURE_LEVEL, FEATURE_LEVEL_ERASURE},
+    command::{FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_MAX},
     context::position_to_record,
     fault::Fault,
     read::{self, Unlimited},
@@ -28,8 +28,8 @@ pub fn erase_offline_with(
     mut planner: Planner,
 ) -> Result<Option<Report>, PlanError> {
     let level_needed = read::feature_level(db)?;
-    if level_needed > FEATURE_LEVEL {
-        return Err(Fault::NewerState { level_needed, level_supported: FEATURE_LEVEL }.into());
+    if level_needed > FEATURE_LEVEL_MAX {
+        return Err(Fault::NewerState { level_needed, level_supported: FEATURE_LEVEL_MAX }.into());
     }
     let Some(boundary) = read::boundary_by_name(db, name)? else { return Ok(None) };
     if boundary.state == BoundaryState::Inactive {

@@ -28,11 +28,6 @@ use crate::{
     stored_event::Event,
 };
 
-#[doc(hidden)]
-pub use BackfillProgress as Built;
-#[doc(hidden)]
-pub use IndexBackfill as Filler;
-
 /// Bytes of events that one step reads, and of copies of events that it writes.
 const STEP_BYTES_MAX: usize = 2 << 20;
 

@@ -31,8 +31,6 @@ pub(crate) mod set;
 pub(crate) mod spans;
 pub(crate) mod values;
 
-#[doc(hidden)]
-pub use backfill as fill;
 pub use definition::{IndexDefinition, IndexField, ValueType};
 pub use entry::Named;
 pub use plan::{attribute_index_name, type_index_name, unfinished_index};

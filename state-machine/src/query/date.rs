@@ -1,5 +1,10 @@
 //! Times as text, such as `__dateCreated`.
 
+use jiff::{SignedDuration, civil::Date};
+
+/// Days are counted from here, because jiff's timestamps end before the year 9999 does.
+const EPOCH: Date = Date::constant(1970, 1, 1);
+
 /// The first millisecond of the year 10000, since 1970.
 const YEAR_10000_MS: u64 = 253_402_300_800_000;
 
@@ -12,13 +17,14 @@ const MILLISECOND_LENGTH: usize = 23;
 /// so byte order is time order. Times after the year 9999 have the text of its last millisecond.
 pub(crate) fn rfc3339(time_ms: u64) -> String {
     let time_ms = time_ms.min(YEAR_10000_MS - 1) as i64;
-    let (year, month, day) = civil_date(time_ms / DAY_MS);
+    let date = EPOCH.saturating_add(SignedDuration::from_millis(time_ms));
     let of_day = time_ms % DAY_MS;
     let (second, millisecond) = (of_day / 1_000, of_day % 1_000);
     let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
     // Four times as fast as `format!`, and a query over times does this for every event.
     let mut text = *b"0000-00-00T00:00:00.000Z";
-    let parts = [year, month, day, hour, minute, second, millisecond];
+    let parts =
+        [date.year().into(), date.month().into(), date.day().into(), hour, minute, second, millisecond];
     for (part, place) in parts.into_iter().zip([0..4, 5..7, 8..10, 11..13, 14..16, 17..19, 20..23]) {
         write_digits(part, &mut text[place]);
     }
@@ -58,19 +64,6 @@ fn write_digits(mut number: i64, place: &mut [u8]) {
     }
 }
 
-/// Year, month and day of a day counted from 1970-01-01, in the proleptic Gregorian calendar. Counts in eras of 400
-/// years that begin on 1 March, so that the leap day is the last day of a year.
-pub fn civil_date(days: i64) -> (i64, i64, i64) {
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let march_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * march_month + 2) / 5 + 1;
-    let month = if march_month < 10 { march_month + 3 } else { march_month - 9 };
-    (era * 400 + year_of_era + i64::from(month <= 2), month, day)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -100,27 +93,5 @@ mod tests {
         ] {
             assert_eq!(rfc3339(time_ms), text);
         }
-    }
-
-    #[test]
-    fn every_day_of_eight_thousand_years_follows_the_day_before() {
-        let is_leap = |year: i64| year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-        let (mut year, mut month, mut day) = (1970, 1, 1);
-        for days in 0..YEAR_10000_MS as i64 / DAY_MS {
-            assert_eq!(civil_date(days), (year, month, day), "day {days}");
-            let days_of_month = match month {
-                2 => 28 + i64::from(is_leap(year)),
-                4 | 6 | 9 | 11 => 30,
-                _ => 31,
-            };
-            day += 1;
-            if day > days_of_month {
-                (month, day) = (month + 1, 1);
-            }
-            if month > 12 {
-                (year, month) = (year + 1, 1);
-            }
-        }
-        assert_eq!((year, month, day), (10_000, 1, 1));
     }
 }

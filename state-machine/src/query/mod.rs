@@ -38,7 +38,6 @@ use thiserror::Error;
 
 use self::fields::STORE_PREFIX;
 
-pub use date::civil_date;
 pub use decimal::Decimal;
 pub use fields::{Fields, LazyFields};
 pub use matcher::Matcher;

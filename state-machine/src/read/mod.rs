@@ -31,7 +31,7 @@ use tidemark_storage::{
 
 use crate::{
     boundary::Boundary,
-    command::FEATURE_LEVEL_COMMON,
+    command::FEATURE_LEVEL_UNRECORDED,
     context::WriteContext,
     cross_check,
     fault::Fault,
@@ -56,15 +56,6 @@ pub use unseen::{UnseenNames, unseen_names};
 pub(crate) use upcoming::each_upcoming;
 pub use upcoming::last_upcoming;
 
-#[doc(hidden)]
-pub use AccessPath as Way;
-#[doc(hidden)]
-pub use FirstVisiblePositions as Beginnings;
-#[doc(hidden)]
-pub use PreparedQuery as Asked;
-#[doc(hidden)]
-pub use RowBudget as Rows;
-
 /// The replicated clock, milliseconds since 1970; 0 before the first stamped entry.
 pub fn clock_ms(source: &(impl Read + ?Sized)) -> Result<u64, Fault> {
     let ClockMs(clock_ms) = metadata::read_clock(source)?;
@@ -86,7 +77,7 @@ pub fn feature_level(source: &(impl Read + ?Sized)) -> Result<u32, Fault> {
     let row = source.get(&tables::feature_level_key())?;
     let level = row.map(|row| metadata::decode_u64("metadata", &row)).transpose()?;
     // A number that is no level is larger than every one that this build supports.
-    Ok(level.map_or(FEATURE_LEVEL_COMMON, |level| u32::try_from(level).unwrap_or(u32::MAX)))
+    Ok(level.map_or(FEATURE_LEVEL_UNRECORDED, |level| u32::try_from(level).unwrap_or(u32::MAX)))
 }
 
 /// The random part of the cluster's identity, once a leader has drawn it.

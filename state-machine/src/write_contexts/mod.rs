@@ -86,8 +86,8 @@ pub(crate) fn decode_all(row: &Bytes) -> Option<Vec<WriteContext>> {
     entry::split(row.clone())?.into_iter().map(|entry| WriteContext::decode(entry.context).ok()).collect()
 }
 
-/// Whether the value of a row needs feature level 14.
-pub(crate) fn has_counts(row: &Bytes) -> bool {
+/// Whether a row counts the events of its saves, as rows do from feature level 14 on.
+fn has_counts(row: &Bytes) -> bool {
     entry::split(row.clone()).is_some_and(|entries| entries.iter().any(|entry| entry.usage.is_some()))
 }
 

@@ -7,15 +7,14 @@ use prost::Message;
 use tidemark_proto::record;
 use tidemark_state_machine::{
     CheckedHistory, Command, Fault, Fence, Holder, LeaseName, Observation, PositionReader, WriteContext,
-    boundary::{BoundaryDefinition, Retention},
-    catalog::{CatalogEvent, admin_hash},
+    boundary::BoundaryDefinition,
     command::{
         AcquireLease, AdvanceFloors, AppendBatch, AppendRequest, Bootstrap, ChangeScheduled, CommitPositions,
         CreateBoundary, CreateGroup, DeleteGroup, Digest, Due, EraseBoundary, EventToAppend, FEATURE_LEVEL,
-        FEATURE_LEVEL_CONDITIONAL, FEATURE_LEVEL_FIRST, FEATURE_LEVEL_GROUPS, FireOrDrop, FloorAdvance,
-        GiveNodeIds, GroupSettlements, Idempotency, ImportRows, ParkedRange, PositionCommit,
-        RaiseFeatureLevel, ReleaseLease, RemoveSettled, RenewLeases, Resolution, ResolveConditional,
-        ScheduledEvent, Settle, Settlement, Sweep, TIME_MS_MAX, Tick, Tracking, Verdict,
+        FEATURE_LEVEL_BASELINE, FEATURE_LEVEL_MAX, FireOrDrop, FloorAdvance, GiveNodeIds, GroupSettlements,
+        Idempotency, ImportRows, ParkedRange, PositionCommit, RaiseFeatureLevel, ReleaseLease, RenewLeases,
+        Resolution, ResolveConditional, ScheduledEvent, Settle, Settlement, Sweep, TIME_MS_MAX, Tick,
+        Tracking, Trim, Verdict,
     },
     consumer_group::{GroupDefinition, GroupLife, definition::Ordering},
     fault::Malformed,
@@ -225,7 +224,7 @@ fn commands() -> Vec<Command> {
                 .to_vec(),
         }),
         Command::ReplayParked(ParkedRange { time_ms: 3, group: billing(), first: place(1), last: place(2) }),
-        Command::RemoveSettled(RemoveSettled {
+        Command::RemoveSettled(Trim {
             time_ms: 3,
             boundary: BoundaryHash(5),
             incarnation: id(1),
@@ -282,42 +281,14 @@ fn assert_malformed(result: Result<Command, Fault>, expected: Malformed) {
 fn every_command_round_trips() {
     for command in commands() {
         assert_eq!(Command::decode(command.encode(4), 4).expect("well formed"), command);
-        assert!(command.feature_level() <= FEATURE_LEVEL);
+        // An older binary must stop at every new command, because it would apply it by other rules.
+        let logged = record::Command::decode(command.encode(0)).unwrap();
+        assert!(logged.feature_level >= FEATURE_LEVEL_BASELINE, "{command:?}");
     }
 }
 
 #[test]
-fn a_boundary_that_removes_settled_events_needs_replicas_that_know_how() {
-    let create = |retention| {
-        let definition =
-            BoundaryDefinition { name: "queue".into(), retention, ..BoundaryDefinition::default() };
-        let event = CatalogEvent::Created(definition).to_event("label".into(), Bytes::new());
-        let request = AppendRequest {
-            boundary: admin_hash(),
-            incarnation: id(1),
-            events: vec![event],
-            idempotency: None,
-            context: None,
-            checked: None,
-            tracking: None,
-            fence: None,
-        };
-        AppendBatch { time_ms: 1, first_event_id: id(2), requests: vec![request] }
-    };
-    let level = |batch| Command::AppendBatch(batch).feature_level();
-    assert_eq!(level(create(Retention::Everything)), FEATURE_LEVEL_FIRST);
-    assert_eq!(level(create(Retention::UntilSettled)), FEATURE_LEVEL_GROUPS);
-    // In any other boundary it is an event like others.
-    let mut elsewhere = create(Retention::UntilSettled);
-    elsewhere.requests[0].boundary = BoundaryHash(1);
-    assert_eq!(level(elsewhere), FEATURE_LEVEL_FIRST);
-}
-
-#[test]
-fn what_is_about_conditional_events_needs_replicas_that_know_them() {
-    assert_ne!(Command::AppendBatch(batch()).feature_level(), FEATURE_LEVEL_CONDITIONAL);
-    let (save, resolve) = (Command::AppendBatch(conditional_batch()), Command::ResolveConditional(resolve()));
-    assert_eq!([save.feature_level(), resolve.feature_level()], [FEATURE_LEVEL_CONDITIONAL; 2]);
+fn malformed_commands_about_conditional_events_are_faults() {
     assert_malformed(
         decode_changed(|batch| batch.requests[0].events[0].fire_if = context().encoded().clone()),
         Malformed::ConditionalNow,
@@ -327,7 +298,7 @@ fn what_is_about_conditional_events_needs_replicas_that_know_them() {
         ..record::ResolveConditional::default()
     };
     let kind = Some(record::command::Kind::ResolveConditional(no_verdict));
-    let command = record::Command { feature_level: FEATURE_LEVEL_CONDITIONAL, group_id: 0, kind };
+    let command = record::Command { feature_level: FEATURE_LEVEL, group_id: 0, kind };
     assert_malformed(Command::decode(command.encode_to_vec().into(), 0), Malformed::Resolution);
 }
 
@@ -351,7 +322,7 @@ fn a_command_of_a_newer_feature_level_is_a_fault_that_names_the_level() {
         let command = record::Command { feature_level: 999, group_id: 0, kind };
         let fault = Command::decode(command.encode_to_vec().into(), 0).expect_err("unknown");
         assert!(
-            matches!(fault, Fault::UnknownCommand { level_needed: 999, level_supported: FEATURE_LEVEL }),
+            matches!(fault, Fault::UnknownCommand { level_needed: 999, level_supported: FEATURE_LEVEL_MAX }),
             "{fault:?}"
         );
         assert!(fault.to_string().contains("start a release that supports level 999"), "{fault}");

@@ -13,7 +13,7 @@ use tidemark_state_machine::{
     boundary::{BoundaryDefinition, Retention},
     command::{
         AdvanceFloors, AppendBatch, AppendRequest, CreateGroup, CreateIndex, Due, EventToAppend,
-        FEATURE_LEVEL_NAMES, FloorAdvance, RaiseFeatureLevel, RemoveSettled, Tick,
+        FEATURE_LEVEL_NAMES, FloorAdvance, RaiseFeatureLevel, Tick, Trim,
     },
     query::{Comparison, Criterion, Operator, Predicate, Query, Tag},
     read::{self, HistoryCheck, RememberedReads, Unlimited, check_history},
@@ -308,7 +308,7 @@ impl Run {
         let advances = vec![FloorAdvance { group, after: None, to }];
         self.apply(&Command::AdvanceFloors(AdvanceFloors { time_ms, advances }));
         let outcome =
-            self.apply(&Command::RemoveSettled(RemoveSettled { time_ms, boundary, incarnation, step: None }));
+            self.apply(&Command::RemoveSettled(Trim { time_ms, boundary, incarnation, step: None }));
         assert_eq!(outcome, Outcome::RemoveSettled(RemoveSettledOutcome::Removed { more: false }));
         self.reference.events.retain(|event| event.position() > to);
     }

@@ -14,7 +14,7 @@ use tidemark_state_machine::{
     boundary::{BoundaryDefinition, Retention},
     command::{
         AdvanceFloors, AppendBatch, AppendRequest, CreateGroup, DeleteGroup, Due, EventToAppend,
-        FloorAdvance, GroupSettlements, ParkedRange, RemoveSettled, Settle, Settlement, Sweep, Verdict,
+        FloorAdvance, GroupSettlements, ParkedRange, Settle, Settlement, Sweep, Trim, Verdict,
     },
     consumer_group::{self, Retry},
     read,
@@ -168,8 +168,7 @@ impl Run {
     }
 
     fn remove_settled(&mut self) -> RemoveSettledOutcome {
-        let remove =
-            RemoveSettled { time_ms: self.time_ms, boundary: orders(), incarnation: id(1), step: None };
+        let remove = Trim { time_ms: self.time_ms, boundary: orders(), incarnation: id(1), step: None };
         match self.apply(&Command::RemoveSettled(remove)) {
             Outcome::RemoveSettled(outcome) => outcome,
             other => panic!("{other:?}"),

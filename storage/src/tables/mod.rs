@@ -113,13 +113,6 @@ pub use leases::*;
 pub use metadata::*;
 pub use schedule::*;
 
-#[doc(hidden)]
-pub use is_usually_absent as is_looked_for_in_vain;
-#[doc(hidden)]
-pub use just_after as behind;
-#[doc(hidden)]
-pub use schedule_after as schedule_behind;
-
 /// Tag of users, roles, tokens and quotas.
 pub const ACCESS: u8 = b'a';
 /// Tag of the boundaries.

@@ -131,7 +131,7 @@ fn answer_of(error: Error) -> Answer {
         Error::OutcomeUnknown { .. } => Answer::Unknown,
         Error::Unavailable { last: None } => Answer::Unavailable,
         Error::Unavailable { last: Some(error) } | Error::Api(error) => answer_of_node(error),
-        error @ (Error::InvalidAddress { .. } | Error::NoAddress) => Answer::Other(error.to_string()),
+        error => Answer::Other(error.to_string()),
     }
 }
 
@@ -149,28 +149,7 @@ fn answer_of_node(error: ApiError) -> Answer {
         | ApiError::NotCaughtUp { .. }
         | ApiError::LimitExceeded { kind: LimitKind::Queue, .. }
         | ApiError::Transport { .. } => Answer::Unavailable,
-        error @ (ApiError::InvalidRequest { .. }
-        | ApiError::IdempotencyKeyReused
-        | ApiError::ContextConflict { .. }
-        | ApiError::BoundaryFailed { .. }
-        | ApiError::BoundaryExists { .. }
-        | ApiError::BoundaryHashCollision { .. }
-        | ApiError::LimitExceeded { kind: LimitKind::Size, .. }
-        | ApiError::NotSupported { .. }
-        | ApiError::Internal { .. }
-        | ApiError::NotFound { .. }
-        | ApiError::EventHappened { .. }
-        | ApiError::TrackingNotAdvanced { .. }
-        | ApiError::IndexExists { .. }
-        | ApiError::GroupExists { .. }
-        | ApiError::ScanBudgetExceeded { .. }
-        | ApiError::Unauthenticated { .. }
-        | ApiError::PermissionDenied { .. }
-        | ApiError::LeaseLost
-        | ApiError::BoundaryDeleted { .. }
-        | ApiError::SubscriberBusy { .. }
-        | ApiError::MembersUnchanged { .. }
-        | ApiError::MemberOutdated { .. }) => Answer::Other(format!("{error:?}")),
+        error => Answer::Other(format!("{error:?}")),
     }
 }
 

@@ -11,7 +11,7 @@ use std::{
 
 use tidemark_client::{Client, Credentials, Options, Tls, v1};
 use tidemark_local_cluster::Cluster;
-use tidemark_node::certificates::Authority;
+use tidemark_server::certificate_authority::Authority;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 
 use crate::processes::{Error, servers::PATIENCE};

@@ -167,7 +167,7 @@ async fn read(client: Client, count: usize, began: Instant) -> Result<Vec<Happen
         let event = match timeout_at(last + SILENCE_MAX, subscription.next()).await {
             Ok(received) => match received? {
                 Received::Event(event) => event,
-                Received::CaughtUp { .. } | Received::Heartbeat { .. } => continue,
+                _ => continue,
             },
             Err(_elapsed) => break,
         };

@@ -78,7 +78,7 @@ pub(super) async fn run(args: &Args) -> Result<Vec<String>, Error> {
                         until = Some(Instant::now() + REST)
                     }
                     Received::Event(event) => *seen.entry(event.event_id).or_default() += 1,
-                    Received::CaughtUp { .. } | Received::Heartbeat { .. } => {}
+                    _ => {}
                 },
                 Err(_elapsed) => return Ok::<_, Error>(seen),
             }

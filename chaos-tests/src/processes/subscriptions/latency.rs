@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use tidemark_cli::bench::fsync;
 use tidemark_client::Received;
-use tidemark_node::cli::bench::fsync;
 use tokio::time::Instant;
 
 use super::{Args, BOUNDARY, Error, everything};

@@ -141,9 +141,7 @@ impl Writer {
                 self.written.lock().refused_for_good.push(error);
                 Outcome::Rejected { why }
             }
-            Err(error @ (Error::Unavailable { .. } | Error::InvalidAddress { .. } | Error::NoAddress)) => {
-                Outcome::Rejected { why: error.to_string() }
-            }
+            Err(error) => Outcome::Rejected { why: error.to_string() },
         };
         // The client makes a key for its own repeats and uses it for nothing else.
         let append = Append {

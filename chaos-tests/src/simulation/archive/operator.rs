@@ -10,9 +10,9 @@ use std::{
 
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use tidemark_node::api::Api;
 use tidemark_proto::{ApiError, v1};
 use tidemark_raft::archive::{Error, Policy};
+use tidemark_server::api::Api;
 use tidemark_state_machine::catalog::archive::{ArchiveState, pending_scrub};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 

@@ -10,11 +10,11 @@ use futures::{
 use parking_lot::{Mutex, MutexGuard};
 use prost::bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::SliceRandom};
-use tidemark_node::api::Api;
 use tidemark_raft::{
     Handle, Progress,
     archive::{Archive, Keys, Store},
 };
+use tidemark_server::api::Api;
 use tokio::{sync::watch, time::sleep};
 
 use super::bucket::{Bucket, KEY, decrypt};

@@ -112,7 +112,7 @@ impl<S: Site> Shop<'_, S> {
             Err(ApiError::ContextConflict { .. }) => {}
             Err(ApiError::InvalidRequest { why, .. })
                 if release == Release::Old && why.contains("renamed") => {}
-            Err(error) if error.as_history_lost().is_some() => {}
+            Err(ApiError::HistoryLost { .. }) => {}
             Err(error) => return Err(format!("the optimistic append of {event:?} is refused: {error}")),
         }
         Ok(())

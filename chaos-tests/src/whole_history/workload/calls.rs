@@ -132,7 +132,9 @@ impl<S: Site> Shop<'_, S> {
         let mut announced = None;
         loop {
             match self.ask(user, request(announced.is_some())).await? {
-                Err(ApiError::InvalidRequest { field, why }) if field == "confirm" && announced.is_none() => {
+                Err(ApiError::InvalidRequest { field, why, .. })
+                    if field == "confirm" && announced.is_none() =>
+                {
                     let is_concealed =
                         !user.may_read && (why.contains("at least 1 event") || why.contains("with READ"));
                     announced = Some(if is_concealed { ANY_NUMBER } else { number_in(&why) });

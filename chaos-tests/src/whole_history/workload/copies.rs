@@ -1,6 +1,6 @@
 //! The history goes on in a copy of the state: from a snapshot, an export or a backup.
 
-use tidemark_node::cli::ImportContent;
+use tidemark_cli::ImportContent;
 use tidemark_proto::{ApiError, v1};
 use tokio::time::sleep;
 

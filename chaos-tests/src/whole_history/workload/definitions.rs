@@ -27,7 +27,7 @@ impl<S: Site> Shop<'_, S> {
             .await?
         {
             Ok(response) => response.warnings.join("\n"),
-            Err(ApiError::InvalidRequest { field, why }) if field == "confirm" => {
+            Err(ApiError::InvalidRequest { field, why, .. }) if field == "confirm" => {
                 request.confirm = true;
                 why
             }

@@ -198,7 +198,7 @@ fn advice(column: &str, found: &Example, earlier: &Example, first_line: u64) -> 
         return format!("correct one of them, check {flag}, or {mixed}");
     }
     let text = [found, earlier].into_iter().find(|example| example.reading == Reading::Text);
-    let flag = text.and_then(|example| conversion_flag(column, &example.text));
+    let flag = text.and_then(|example| conversion_flag(&example.text));
     let convert = flag.map(|flag| format!("convert the column with {flag} {column:?}, ")).unwrap_or_default();
     let may_be_title =
         earlier.reading == Reading::Text && earlier.line == first_line && found.line == first_line + 1;

@@ -20,10 +20,6 @@ use crate::output::{counted, event_lines::is_json, note, warn};
 
 const TOTALS: [&str; 8] = ["total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt", "totale"];
 
-/// The last words in the names of codes, and words in the names of quantities.
-const CODES: &str = "id ids key ref reference code zip zipcode postcode postal postalcode plz pin no nr number sku ean gtin isbn phone account";
-const QUANTITIES: &str = "amount price cost total sum paid balance fee tax cents quantity qty count size weight age score rate duration";
-
 /// Each JSON object can bring new names.
 const NAMES_BYTES_MAX: usize = 1 << 18;
 const WARNINGS_MAX: usize = 50;
@@ -34,9 +30,6 @@ const LEVELS_MAX: usize = 4;
 
 /// Longer strings are not taken for numbers or dates.
 const LOOKALIKE_BYTES_MAX: usize = 100;
-
-/// As date serials, these are the years 1982 to 2064.
-const SERIALS: std::ops::Range<f64> = 30_000.0..60_000.0;
 
 pub struct Suspicions<'a> {
     args: &'a ValueArgs,
@@ -55,7 +48,6 @@ pub struct Suspicions<'a> {
 #[derive(Default)]
 struct Values {
     numbers: u64,
-    serials: u64,
     sum: f64,
     strings: u64,
     first_string: Option<String>,
@@ -147,7 +139,6 @@ impl<'a> Suspicions<'a> {
             self.is_totals_row |=
                 self.has_gaps && values.numbers >= 3 && (number / values.sum - 1.0).abs() < 1e-9;
             (values.numbers, values.sum) = (values.numbers + 1, values.sum + number);
-            values.serials += u64::from(SERIALS.contains(&number));
             return;
         }
         let text = || unquoted(json).unwrap_or_default();
@@ -162,7 +153,7 @@ impl<'a> Suspicions<'a> {
         values.has_codes |= json.starts_with("\"0") && json.len() > 3 && is_digits(json.trim_matches('"'));
         if json.len() <= LOOKALIKE_BYTES_MAX
             && json.bytes().any(|byte| byte.is_ascii_digit())
-            && let Some(kind) = Lookalike::of(column, text().trim())
+            && let Some(kind) = Lookalike::of(text().trim())
         {
             values.lookalikes += 1;
             values.first_lookalike.get_or_insert_with(|| (kind, example()));
@@ -208,12 +199,7 @@ impl Values {
                 counted(self.lookalikes, "string")
             ));
         }
-        let Some(example) = &self.first_string else {
-            let is_date = ["date", "day", "datum", "at"].iter().any(|word| ends_with_word(name, word));
-            return (is_date && self.serials == self.numbers).then(|| {
-                format!("numbers that look like Excel's date serials: convert with --iso-date {name:?} --epoch excel")
-            });
-        };
+        let example = self.first_string.as_ref()?;
         (self.numbers >= self.strings).then(|| {
             format!(
                 "{} and {}, first {example}, which queries do not compare as a number",
@@ -225,8 +211,8 @@ impl Values {
 }
 
 /// The flag that would convert this string of a column, if that is advisable.
-pub fn conversion_flag(column: &str, text: &str) -> Option<&'static str> {
-    match Lookalike::of(column, text)? {
+pub fn conversion_flag(text: &str) -> Option<&'static str> {
+    match Lookalike::of(text)? {
         Lookalike::Number => Some("--number"),
         Lookalike::Date => Some("--iso-date"),
         Lookalike::Quantity => None,
@@ -234,13 +220,9 @@ pub fn conversion_flag(column: &str, text: &str) -> Option<&'static str> {
 }
 
 impl Lookalike {
-    fn of(column: &str, text: &str) -> Option<Self> {
-        let is_named = |words: &str| words.split(' ').any(|word| has_word(column, word));
-        // Digits alone are as likely an id, unless the name says otherwise.
-        let is_code = match is_digits(text) {
-            true => (text.starts_with('0') && text != "0") || !is_named(QUANTITIES) || names_code(column),
-            false => names_code(column) && NamedDate::parse(text).is_none(),
-        };
+    fn of(text: &str) -> Option<Self> {
+        // Digits alone are as likely an id.
+        let is_code = is_digits(text);
         let is_phone = text.strip_prefix('+').is_some_and(|digits| digits.len() >= 8 && is_digits(digits));
         let is_iso_date = text
             .split_once('-')
@@ -261,22 +243,4 @@ impl Lookalike {
                 .then_some(Self::Quantity)
         }
     }
-}
-
-fn names_code(name: &str) -> bool {
-    let stem = name.trim_end_matches(|character: char| !character.is_alphabetic());
-    CODES.split(' ').any(|word| ends_with_word(stem, word))
-}
-
-fn has_word(name: &str, word: &str) -> bool {
-    let ends = name.match_indices(|character: char| !character.is_lowercase()).map(|(index, _)| index);
-    ends.chain([name.len()]).any(|end| ends_with_word(&name[..end], word))
-}
-
-/// `order_id` and `orderId` end with the word "id", but `paid` does not.
-fn ends_with_word(name: &str, word: &str) -> bool {
-    name.split_at_checked(name.len().saturating_sub(word.len())).is_some_and(|(start, end)| {
-        let is_camel_case = start.ends_with(char::is_lowercase) && end.starts_with(char::is_uppercase);
-        end.eq_ignore_ascii_case(word) && (is_camel_case || !start.ends_with(char::is_alphabetic))
-    })
 }

@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Call, PATIENCE, Services, event};
+use super::{Call, PATIENCE, Services, event, stubs::stubs};
 
 pub struct Groups {
     pub created: Call<CreateGroupRequest, CreateGroupResponse>,
@@ -159,6 +159,13 @@ pub fn numbers(request: &SettleRequest) -> Vec<i64> {
 
 #[tonic::async_trait]
 impl groups_server::Groups for Services {
+    stubs! {
+        change_group(ChangeGroupRequest) -> ChangeGroupResponse;
+        rewind_group(RewindGroupRequest) -> RewindGroupResponse;
+        change_group_query(ChangeGroupQueryRequest) -> ChangeGroupQueryResponse;
+        skip_backlog(SkipBacklogRequest) -> SkipBacklogResponse;
+    }
+
     async fn create_group(
         &self,
         request: Request<CreateGroupRequest>,

@@ -3,6 +3,7 @@
 pub mod any_method;
 pub mod groups;
 mod scripted;
+mod stubs;
 
 use std::collections::HashMap;
 use std::net::{SocketAddr, TcpListener};
@@ -27,6 +28,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::{TcpListenerStream, UnboundedReceiverStream};
 use tonic::{Request, Response, Status, Streaming};
 
+use self::stubs::stubs;
 pub use groups::{Groups, Served};
 pub use scripted::{Scripted, Step};
 
@@ -350,6 +352,12 @@ impl State {
 
 #[tonic::async_trait]
 impl EventStore for Services {
+    stubs! {
+        get_write_result(GetWriteResultRequest) -> GetWriteResultResponse;
+        count_events(CountEventsRequest) -> CountEventsResponse;
+        get_dependents(GetDependentsRequest) -> GetDependentsResponse;
+    }
+
     async fn save_events(
         &self,
         request: Request<SaveEventsRequest>,
@@ -395,13 +403,6 @@ impl EventStore for Services {
         request: Request<GetEventsRequest>,
     ) -> Result<Response<GetEventsResponse>, Status> {
         Ok(Response::new(self.0.reads.answer(request.into_inner())?))
-    }
-
-    async fn count_events(
-        &self,
-        _: Request<tidemark_client::v1::CountEventsRequest>,
-    ) -> Result<Response<tidemark_client::v1::CountEventsResponse>, Status> {
-        Err(Status::unimplemented("real nodes count in the tests of queries"))
     }
 
     type ReadEventsStream = BoxStream<'static, Result<ReadEventsResponse, Status>>;
@@ -464,32 +465,13 @@ impl EventStore for Services {
 
 #[tonic::async_trait]
 impl Boundaries for Services {
-    async fn get_boundary(
-        &self,
-        _: Request<tidemark_client::v1::GetBoundaryRequest>,
-    ) -> Result<Response<tidemark_client::v1::GetBoundaryResponse>, Status> {
-        Err(Status::unimplemented("no test asks for a boundary"))
-    }
-
-    async fn delete_boundary(
-        &self,
-        _: Request<tidemark_client::v1::DeleteBoundaryRequest>,
-    ) -> Result<Response<tidemark_client::v1::DeleteBoundaryResponse>, Status> {
-        Err(Status::unimplemented("no test deletes a boundary"))
-    }
-
-    async fn set_quota(
-        &self,
-        _: Request<tidemark_client::v1::SetQuotaRequest>,
-    ) -> Result<Response<tidemark_client::v1::SetQuotaResponse>, Status> {
-        Err(Status::unimplemented("the mock has no quotas"))
-    }
-
-    async fn retry_boundary(
-        &self,
-        _: Request<tidemark_client::v1::RetryBoundaryRequest>,
-    ) -> Result<Response<tidemark_client::v1::RetryBoundaryResponse>, Status> {
-        Err(Status::unimplemented("no test retries a boundary"))
+    stubs! {
+        change_boundary(ChangeBoundaryRequest) -> ChangeBoundaryResponse;
+        get_boundary(GetBoundaryRequest) -> GetBoundaryResponse;
+        delete_boundary(DeleteBoundaryRequest) -> DeleteBoundaryResponse;
+        set_quota(SetQuotaRequest) -> SetQuotaResponse;
+        retry_boundary(RetryBoundaryRequest) -> RetryBoundaryResponse;
+        list_holds(ListHoldsRequest) -> ListHoldsResponse;
     }
 
     async fn create_boundary(
@@ -546,6 +528,20 @@ impl Indexes for Services {
 
 #[tonic::async_trait]
 impl Cluster for Services {
+    stubs! {
+        get_node_state(GetNodeStateRequest) -> GetNodeStateResponse;
+        get_activity(GetActivityRequest) -> GetActivityResponse;
+        scrub(ScrubRequest) -> ScrubResponse;
+        drain(DrainRequest) -> DrainResponse;
+        list_connections(ListConnectionsRequest) -> ListConnectionsResponse;
+        get_diagnostics(GetDiagnosticsRequest) -> GetDiagnosticsResponse;
+        start_archive(StartArchiveRequest) -> StartArchiveResponse;
+        stop_archive(StopArchiveRequest) -> StopArchiveResponse;
+        flush_archive(FlushArchiveRequest) -> FlushArchiveResponse;
+        scrub_archive(ScrubArchiveRequest) -> ScrubArchiveResponse;
+        repair_archive(RepairArchiveRequest) -> RepairArchiveResponse;
+    }
+
     async fn get_cluster_info(
         &self,
         _request: Request<GetClusterInfoRequest>,

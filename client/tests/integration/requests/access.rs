@@ -115,7 +115,10 @@ fn options_come_from_the_environment() {
 fn an_identity_in_the_environment_is_never_ignored() {
     const VARIABLE: &str = "TIDEMARK_CLUSTER_IDENTITY";
     if std::env::var_os(VARIABLE).is_some() {
-        assert!(Options::from_environment().unwrap_err().to_string().contains("ClientBuilder"));
+        assert_eq!(
+            Options::from_environment().unwrap().cluster_identity,
+            Some("a".repeat(32).parse().unwrap())
+        );
         assert!(tidemark_client::ClientBuilder::from_environment().is_ok());
         return;
     }

@@ -2,7 +2,7 @@
 
 use tempfile::TempDir;
 use tidemark_client::Discovery;
-use tidemark_node::cli::processes::Host;
+use tidemark_local_cluster::Host;
 use tidemark_proto::{
     ApiError,
     v1::{PingRequest, event_store_client::EventStoreClient},

@@ -5,7 +5,7 @@ use std::path::Path;
 use futures::{StreamExt, future::join_all};
 use tempfile::TempDir;
 use tidemark_client::{Client, Discovery, Error, EventToSave, SaveRequest};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tidemark_proto::v1;
 
 use super::{

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 use tidemark_client::{Client, Discovery};
-use tidemark_node::cli::processes::Cluster;
+use tidemark_local_cluster::Cluster;
 use tidemark_proto::text::{health, operations};
 
 use super::{

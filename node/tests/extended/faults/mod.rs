@@ -26,7 +26,7 @@ use std::{
 use futures::StreamExt;
 use tempfile::TempDir;
 use tidemark_client::{Client, Discovery, EventToSave, Options, SaveRequest};
-use tidemark_node::cli::processes::{Cluster, ClusterOptions};
+use tidemark_local_cluster::{Cluster, ClusterOptions};
 use tidemark_proto::v1::{self, read_consistency::Level};
 use tokio::time::Instant;
 

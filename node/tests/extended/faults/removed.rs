@@ -3,7 +3,7 @@
 use futures::{StreamExt, channel::mpsc};
 use tempfile::TempDir;
 use tidemark_client::{Client, Discovery};
-use tidemark_node::cli::processes::{Cluster, Host};
+use tidemark_local_cluster::{Cluster, Host};
 use tidemark_proto::{
     peer,
     v1::{RemoveMember, change_members_request::Change},

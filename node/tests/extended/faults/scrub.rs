@@ -9,7 +9,7 @@ use std::{
 
 use tempfile::TempDir;
 use tidemark_client::Discovery;
-use tidemark_node::cli::processes::{Cluster, ClusterOptions};
+use tidemark_local_cluster::{Cluster, ClusterOptions};
 
 use super::{PATIENCE, client, create, engines, files_below, ids, order, text_of, until};
 

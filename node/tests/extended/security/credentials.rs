@@ -203,20 +203,9 @@ async fn administrators_do_not_undo_each_other_and_roles_stay_while_they_are_use
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn changes_of_access_wait_for_the_oldest_member_and_reach_a_new_one_by_snapshot() {
-    let mut cluster = Cluster::start(3, |config| {
-        support::keep_little_log(config);
-        config.cluster.feature_level = (config.node_id() == 3).then_some(11);
-    })
-    .await;
+async fn changes_of_access_reach_a_new_member_by_snapshot() {
+    let cluster = Cluster::start(3, support::keep_little_log).await;
     let admin = client(&cluster.address(0), Credentials::token_file(admin_token(&cluster, 0)));
-    let outdated = ApiError::MemberOutdated { node_id: 3, feature_level: 11, needed_level: 12 };
-    assert_eq!(api_error(admin.put_user(user("shop", &[])).await), outdated);
-    assert_eq!(api_error(admin.set_access(AccessMode::Enforced, AuditLevel::Unspecified).await), outdated);
-    cluster.stop_node(2).await;
-    cluster.config(2).cluster.feature_level = None;
-    cluster.start_node(2).await;
-    support::wait_until("the level", async || admin.cluster_info().await.unwrap().feature_level >= 12).await;
     let mut secured = Secured { cluster, admin };
     create(&secured.admin, boundary("orders")).await;
     let token = secured.user("shop", &["APPEND:orders"]).await.secret;

@@ -9,7 +9,7 @@ use std::{
 use futures::future::join_all;
 use tempfile::TempDir;
 use tidemark_client::Tls;
-use tidemark_node::{certificates::Authority, config::Address, node::Node};
+use tidemark_server::{certificate_authority::Authority, config::Address, node::Node};
 
 use super::{support::wait_until, *};
 
@@ -105,7 +105,7 @@ async fn curl_gets_json_over_both_versions_of_http_and_its_certificate_counts() 
         assert!(answer.starts_with(version) && answer.contains(r#""name":"anna""#), "{answer}");
     }
     let plain = curl("--http1.1", format!("http://{address}/healthz")).await;
-    assert!(plain.starts_with("HTTP/1.1 400") && plain.contains("use https://"), "{plain}");
+    assert!(plain.starts_with("HTTP/1.1 400") && plain.contains("put https://"), "{plain}");
     if cfg!(feature = "console") {
         let page = curl("--cert anna.pem", format!("https://{address}/console/")).await;
         assert!(

@@ -119,12 +119,6 @@ async fn cluster(size: u64, address: &str, sample_ratio: f64) -> Cluster {
     })
     .await;
     create(&cluster.client(0).await, boundary("b")).await;
-    for index in 0..cluster.nodes.len() {
-        let is_raised = async || {
-            cluster.client(index).await.cluster_info().await.expect("it responds").feature_level >= 17
-        };
-        wait_until("the members agree on their level", is_raised).await;
-    }
     cluster
 }
 

@@ -9,7 +9,7 @@ fn the_version_tells_builds_apart() {
     let output = Command::new(env!("CARGO_BIN_EXE_tidemark")).arg("--version").output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
     let build =
-        printed.strip_prefix(&format!("tidemark {} (commit ", tidemark_node::VERSION)).expect(&printed);
+        printed.strip_prefix(&format!("tidemark {} (commit ", tidemark_server::VERSION)).expect(&printed);
     let (commit, features) =
         build.split_once(&format!(", feature level {FEATURE_LEVEL}, features: ")).expect(&printed);
     let features = Vec::from_iter(features.strip_suffix(")\n").expect(&printed).split(' '));

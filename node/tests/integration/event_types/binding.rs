@@ -1,8 +1,6 @@
 //! A strict boundary refuses what the readers of a binding schema cannot decode.
 
-use tidemark_state_machine::command::FEATURE_LEVEL_BINDING_SCHEMAS;
-
-use crate::support::{Cluster, shell::Shell, wait_until};
+use crate::support::{Cluster, shell::Shell};
 
 fn declare(speeds: &str) -> String {
     format!(
@@ -11,30 +9,25 @@ fn declare(speeds: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_a_schema_that_is_declared_after_the_upgrade_binds() {
-    let earlier_level = Some((FEATURE_LEVEL_BINDING_SCHEMAS - 1).into());
-    let mut cluster = Cluster::start(1, |config| config.cluster.feature_level = earlier_level).await;
+async fn a_declared_schema_binds_until_it_is_retired() {
+    let cluster = Cluster::start(1, |_| {}).await;
     let shell = Shell::new();
     let address = cluster.address(0);
     let line = |line: &str| format!("export TIDEMARK_URL={address}; {line}");
-    let (narrow, wide) = (declare("1"), declare("1, 2, 3"));
+    let wide = declare("1, 2, 3");
     let strict = "tidemark boundary change b --schemas strict";
-    shell.ok(&line(&format!("tidemark boundary create b; {narrow}; {wide}; {strict}"))).await;
+    shell
+        .ok(&line(&format!("tidemark boundary create b; {wide}; {strict}; tidemark put b Ordered speed:=3")))
+        .await;
 
-    cluster.stop_node(0).await;
-    cluster.config(0).cluster.feature_level = None;
-    cluster.start_node(0).await;
-    let client = cluster.client(0).await;
-    wait_until("the level rises", async || {
-        client.cluster_info().await.expect("answered").feature_level >= FEATURE_LEVEL_BINDING_SCHEMAS
-    })
-    .await;
-    // An application declares its schemas at every start.
-    shell.ok(&line(&format!("{narrow}; {wide}; tidemark put b Ordered speed:=3"))).await;
-
-    shell.prints(&line(&declare("1, 2")), "disagree about the allowed values in speed").await;
+    let warned = shell.ok(&line(&format!("{} --json", declare("1, 2")))).await;
+    assert!(warned.contains("disagree about the allowed values in speed"), "{warned}");
+    assert!(
+        warned.contains(r#""code":"WARNING_CODE_SCHEMAS_DISAGREE""#)
+            && warned.contains(r#""subject":"Ordered""#)
+    );
     shell.ok(&line("tidemark put b Ordered speed:=2")).await;
-    let refusal = "/speed is not a value of its enum in schema 3";
+    let refusal = "/speed is not a value of its enum in schema 2";
     shell.fails(&line("tidemark put b Ordered speed:=3"), refusal).await;
 
     shell
@@ -45,6 +38,6 @@ async fn only_a_schema_that_is_declared_after_the_upgrade_binds() {
     shell.fails(&line("tidemark put b Ordered speed:=3"), refusal).await;
     shell.ok(&line("tidemark boundary change b --schemas enforce; tidemark put b Ordered speed:=3")).await;
     shell
-        .ok(&line(&format!("{strict}; tidemark type retire b Ordered 3; tidemark put b Ordered speed:=3")))
+        .ok(&line(&format!("{strict}; tidemark type retire b Ordered 2; tidemark put b Ordered speed:=3")))
         .await;
 }

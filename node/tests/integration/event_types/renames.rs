@@ -1,7 +1,6 @@
 //! A name and its former names are one name.
 
 use tidemark_proto::v1;
-use tidemark_state_machine::command::FEATURE_LEVEL_RENAMES;
 
 use crate::support::{Cluster, shell::Shell, wait_until};
 
@@ -75,25 +74,13 @@ async fn an_old_release_works_by_its_index_until_it_would_miss_an_event() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deadline_follows_a_rename_once_all_members_can() {
-    let mut cluster =
-        Cluster::start(1, |config| config.cluster.feature_level = Some((FEATURE_LEVEL_RENAMES - 1).into()))
-            .await;
+async fn a_deadline_follows_an_earlier_and_a_later_rename() {
+    let cluster = Cluster::start(1, |_| {}).await;
     let (shell, address) = (Shell::new(), cluster.address(0));
     let line = |line: &str| format!("export TIDEMARK_URL={address}; {line}");
-    shell
-        .prints(&line(&format!("{BEFORE}; {}; {RENAME}", deadline("before"))), "finish the upgrade first")
-        .await;
-    cluster.stop_node(0).await;
-    cluster.config(0).cluster.feature_level = None;
-    cluster.start_node(0).await;
+    shell.ok(&line(&format!("{BEFORE}; {}; {RENAME}", deadline("before")))).await;
     let payments = "tidemark put b Captured order=before; tidemark put b Captured ref=after";
     shell.ok(&line(&format!("{}; {}; {payments}", deadline("after"), deadline("unpaid")))).await;
-    let client = cluster.client(0).await;
-    wait_until("the level rises", async || {
-        client.cluster_info().await.expect("answered").feature_level >= FEATURE_LEVEL_RENAMES
-    })
-    .await;
     let now = r#"for handle in $(tidemark schedule list b --json | grep -oE '"handle":"?[0-9]+' | tr -dc '0-9\n'); do
         tidemark schedule move b $handle --in 1ms; done"#;
     shell.ok(&line(now)).await;

@@ -1,7 +1,5 @@
 //! Schemas and their modes, through the command line.
 
-use tidemark_state_machine::command::FEATURE_LEVEL_SCHEMAS;
-
 use crate::support::{Cluster, shell::Shell, wait_until};
 
 const DECLARE: &str = r#"echo '{"Spent": {"properties": {"amount": {"type": "number"}}, "required": ["amount"]}}' | tidemark type declare wallet -"#;
@@ -61,18 +59,8 @@ async fn each_mode_keeps_its_promise_and_no_value_reaches_a_log_a_metric_or_the_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_holds_on_every_node_and_spares_repeats_and_waiting_events() {
-    let older = |config: &mut tidemark_node::config::Config| {
-        config.cluster.feature_level =
-            (config.cluster.node_id == Some(3)).then_some((FEATURE_LEVEL_SCHEMAS - 1).into());
-    };
-    let (mut cluster, shell) = (Cluster::start(3, older).await, Shell::new());
-    shell
-        .fails(&on(&cluster, 0, &format!("tidemark boundary create wallet; {DECLARE}")), "feature level")
-        .await;
-    cluster.stop_node(2).await;
-    cluster.config(2).cluster.feature_level = None;
-    cluster.start_node(2).await;
-    wait_until("the members agree", async || shell.run(&on(&cluster, 0, DECLARE)).await.0).await;
+    let (mut cluster, shell) = (Cluster::start(3, |_| {}).await, Shell::new());
+    shell.ok(&on(&cluster, 0, &format!("tidemark boundary create wallet; {DECLARE}"))).await;
 
     let first = "tidemark put wallet Spent amount:=1 --key first";
     let waiting = r#"echo '{"event_type":"Spent","data":{"amount":2},"delay_ms":2000,"fire_if":["none: amount=3"]}' | tidemark append wallet"#;

@@ -1,17 +1,11 @@
 //! Ordered groups while nodes stop in order.
 
-use tidemark_state_machine::command::FEATURE_LEVEL_FAILOVER;
-
 use super::*;
 
-async fn ordered(size: u64, level: u32, ack_timeout_ms: u64) -> (Cluster, Client) {
-    let cluster = Cluster::start(size, |config| config.cluster.feature_level = Some(level.into())).await;
+async fn ordered(size: u64, ack_timeout_ms: u64) -> (Cluster, Client) {
+    let cluster = Cluster::start(size, |_| {}).await;
     let client = cluster.client(0).await;
     create(&client, boundary("orders")).await;
-    wait_until("the members agree", async || {
-        client.cluster_info().await.is_ok_and(|info| info.feature_level == level)
-    })
-    .await;
     let definition = v1::GroupDefinition {
         ordered_by: "customer".to_owned(),
         ack_timeout_ms,
@@ -26,7 +20,7 @@ async fn ordered(size: u64, level: u32, ack_timeout_ms: u64) -> (Cluster, Client
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_value_in_progress_waits_after_a_stop() {
     for (size, after_leader) in [(1, 0), (3, 0), (3, 1)] {
-        let (mut cluster, client) = ordered(size, FEATURE_LEVEL_FAILOVER, 3_600_000).await;
+        let (mut cluster, client) = ordered(size, 3_600_000).await;
         save(&client, [0, 3, 1]).await;
         let stopped = (cluster.leader().await + after_leader) % 3;
         let mut first = of_any(&cluster, &[stopped], &open(1)).await;
@@ -41,7 +35,7 @@ async fn only_the_value_in_progress_waits_after_a_stop() {
 /// The next leader waited for the former timeout from the change on, but the consumer had been promised it from its extension on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_extension_is_confirmed_after_the_timeout_was_lowered() {
-    let (cluster, client) = ordered(1, FEATURE_LEVEL_FAILOVER, 3_600_000).await;
+    let (cluster, client) = ordered(1, 3_600_000).await;
     // With a backlog and no credit, the group fetches nothing, and so does not notice the change.
     let events = (0..200).map(|customer| EventToSave::new("Placed", format!(r#"{{"customer":{customer}}}"#)));
     client.save(SaveRequest::new("orders").events(events)).await.expect("saved");
@@ -52,16 +46,4 @@ async fn no_extension_is_confirmed_after_the_timeout_was_lowered() {
     client.change_group(change).await.expect("changed");
     let extended = consumer.settle(&[delivery], settle_request::Verdict::Extend(v1::Extend {})).await;
     assert_ne!(extended.ok(), Some(vec![SettleResult::Done]));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn beside_earlier_releases_new_values_wait_too() {
-    let (mut cluster, client) = ordered(1, FEATURE_LEVEL_FAILOVER - 1, 500).await;
-    of_any(&cluster, &[0], &open(1)).await;
-    cluster.stop_node(0).await;
-    let since = std::time::Instant::now();
-    cluster.start_node(0).await;
-    save(&client, [0]).await;
-    of_any(&cluster, &[0], &open(1)).await.delivery().await.expect("delivered");
-    assert!(since.elapsed() >= Duration::from_millis(1_500));
 }

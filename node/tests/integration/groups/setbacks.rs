@@ -1,7 +1,5 @@
 //! Consumers that hang, come late or cannot work, and events that wait: none of them costs another event its turn.
 
-use tidemark_state_machine::command::{FEATURE_LEVEL, FEATURE_LEVEL_AGREED};
-
 use super::*;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -84,15 +82,12 @@ async fn a_value_that_waits_with_many_events_holds_up_no_other() {
 }
 
 /// An acknowledgement of a parked event was confirmed as done. A follower is asked, so that changes are forwarded.
-async fn late_verdicts_agree_with_the_state(level: u32) {
-    let cluster = Cluster::start(3, |config| config.cluster.feature_level = Some(level.into())).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_verdict_hears_that_its_event_is_parked_or_replayed() {
+    let cluster = Cluster::start(3, |_| {}).await;
     let follower = (cluster.leader().await + 1) % 3;
     let (client, mut groups) = (cluster.client(follower).await, groups(&cluster, follower).await);
     create(&client, boundary("orders")).await;
-    wait_until("the members agree", async || {
-        client.cluster_info().await.is_ok_and(|info| info.feature_level == level)
-    })
-    .await;
     create_group(&mut groups, v1::GroupDefinition { ack_timeout_ms: 100, max_attempts: 1, ..billing() })
         .await;
     save(&client, 0..1).await;
@@ -112,16 +107,6 @@ async fn late_verdicts_agree_with_the_state(level: u32) {
     assert_eq!(client.replay_parked(replay).await.expect("replayed").replayed, 1);
     assert_eq!(consumer.ack(&late[0]).await, Ok(SettleResult::Stale));
     client.delete_group("orders", "billing").await.expect("deleted");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_late_verdict_hears_that_its_event_is_parked_or_replayed() {
-    late_verdicts_agree_with_the_state(FEATURE_LEVEL).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn groups_work_before_their_commands_can_name_incarnations() {
-    late_verdicts_agree_with_the_state(FEATURE_LEVEL_AGREED).await;
 }
 
 /// A mistyped command failed for every event until all were parked.

@@ -19,7 +19,10 @@ async fn node_programs_outlive_their_constructors_without_a_quorum() {
     assert_eq!(users.unwrap().get_ref().count, 1);
 
     let info = program.store().get_server_info(pb::GetServerInfoRequest {}).await.unwrap().into_inner();
-    assert_eq!((info.version, &*info.node_id), (format!("0.14.3+tidemark.{}", tidemark_node::VERSION), "1"));
+    assert_eq!(
+        (info.version, &*info.node_id),
+        (format!("0.14.3+tidemark.{}", tidemark_server::VERSION), "1")
+    );
     assert_eq!(info.capabilities, [1, 2, 3, 4, 5]);
 }
 

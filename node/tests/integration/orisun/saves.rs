@@ -1,7 +1,7 @@
 use futures::future::join_all;
 use prost::Message;
 use tidemark_client::{ApiError, EventToSave, Options, SaveRequest};
-use tidemark_node::cli::processes;
+use tidemark_local_cluster as processes;
 
 use super::*;
 

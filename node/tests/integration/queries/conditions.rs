@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use tidemark_client::ApiError;
-use tidemark_state_machine::command::{FEATURE_LEVEL, FEATURE_LEVEL_NAMES};
 
 use super::*;
 
@@ -87,7 +86,7 @@ async fn after_takes_the_smaller_of_two_positions_and_none_beyond_the_head() {
     for (save, expected) in
         [(merged, "consistency[2].after"), (tagged(&[]).event(later(beyond)), "events[1].fire_if[0].after")]
     {
-        let Err(Error::Api(ApiError::InvalidRequest { field, why })) = client.save(save).await else {
+        let Err(Error::Api(ApiError::InvalidRequest { field, why, .. })) = client.save(save).await else {
             panic!("{expected}")
         };
         assert!(field == expected && why.contains("beyond the head"), "{field}: {why}");
@@ -108,11 +107,8 @@ async fn after_takes_the_smaller_of_two_positions_and_none_beyond_the_head() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_conditions_wait_for_an_older_member_and_earlier_ones_never_do() {
-    let older = u64::from(FEATURE_LEVEL_NAMES - 1);
-    let mut cluster =
-        Cluster::start(3, |config| config.cluster.feature_level = (config.node_id() == 3).then_some(older))
-            .await;
+async fn a_query_by_names_repeats_a_request_that_was_made_by_keys() {
+    let cluster = Cluster::start(1, |_| {}).await;
     let client = shop(&cluster, 3).await;
     let group = |query| {
         let definition =
@@ -129,51 +125,11 @@ async fn new_conditions_wait_for_an_older_member_and_earlier_ones_never_do() {
         v1::IndexDefinition { name: "by_name".to_owned(), fields, r#where: Some(query), ..Default::default() }
     };
     let repeated = |query| tagged(&["a"]).observe(query, NOTHING).idempotency_key("repeated");
-    client.save(repeated(by_key("n", "7"))).await.expect("every member knows keys");
+    client.save(repeated(by_key("n", "7"))).await.expect("saved");
     client.create_group(group(by_key("odd", "true"))).await.expect("created");
     client.create_index("shop", index(by_key("odd", "true"))).await.expect("created");
-    let later = EventToSave::new("Overdue", "{}").delay(Duration::from_secs(60));
-    for node in 0..3 {
-        let client = cluster.client(node).await;
-        let mut refused = vec![
-            client.create_group(group(text("odd=true"))).await.map(drop),
-            client.create_index("shop", index(text("odd=true"))).await.map(drop),
-        ];
-        for save in [
-            tagged(&[]).observe(text("n=7"), NOTHING),
-            tagged(&[]).observe(text("@type^=None"), NOTHING),
-            tagged(&[]).observe(text("not @type>=''"), NOTHING),
-            tagged(&[]).observe_after(by_key("n", "7"), NOTHING),
-            tagged(&[]).event(later.clone().fire_if(text("n=7"), NOTHING)),
-            tagged(&["a", "b"]),
-        ] {
-            refused.push(client.save(save).await.map(drop));
-        }
-        let outdated = ApiError::MemberOutdated {
-            node_id: 3,
-            feature_level: FEATURE_LEVEL_NAMES - 1,
-            needed_level: FEATURE_LEVEL_NAMES,
-        };
-        assert!(
-            refused.iter().all(|answer| matches!(answer, Err(Error::Api(error)) if *error == outdated)),
-            "{refused:?}"
-        );
-        assert_ne!(
-            explain(&client, "shop", "customer.name=Bob").await.latest_position,
-            Some(NOTHING),
-            "reads need no level"
-        );
-    }
-
-    cluster.stop_node(2).await;
-    cluster.config(2).cluster.feature_level = None;
-    cluster.start_node(2).await;
-    wait_until("the members agree", async || {
-        client.cluster_info().await.expect("answered").feature_level == FEATURE_LEVEL
-    })
-    .await;
     let again = client.save(repeated(tidemark_client::tag("n").eq(7).into())).await;
-    assert!(again.expect("a newer client repeats the save").already_applied);
+    assert!(again.expect("it is the same save").already_applied);
     client.create_group(group(text("odd=true"))).await.expect("it is the same group");
     client.create_index("shop", index(text("odd=true"))).await.expect("it is the same index");
     wait_until("the index serves names", async || {

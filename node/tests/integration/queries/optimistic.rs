@@ -1,8 +1,8 @@
 //! Optimistic reads skip the barrier only where an append can validate them.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
-use tidemark_client::{ApiError, Decision, tag};
+use tidemark_client::ApiError;
 use tidemark_proto::v1::{event_store_client::EventStoreClient, read_consistency::Level};
 use tokio::time::timeout;
 
@@ -68,21 +68,4 @@ async fn a_basis_is_checked_and_only_reads_of_one_view_need_no_quorum() {
     let request =
         v1::ReadEventsRequest { boundary: "shop".to_owned(), consistency: OPTIMISTIC, ..Default::default() };
     assert!(waits_for_a_quorum(client.read_events(request).next()).await);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn below_its_feature_level_an_optimistic_decision_keeps_the_barrier() {
-    let mut cluster = Cluster::start(2, |config| config.cluster.feature_level = Some(26)).await;
-    let client = cluster.client(0).await;
-    create(&client, boundary("shop")).await;
-    wait_until("the nonce", async || view(&client).await.cluster_digest.is_some()).await;
-    assert_eq!(view(&client).await.view_token, None);
-    let decide = client.decide("shop", tag("a").eq(1)).optimistic(true);
-    decide.run(|_| Ok::<_, Infallible>(Decision::event(EventToSave::new("A", "{}")))).await.unwrap();
-    let refused = append(&cluster, v1::Basis::default(), 1).await;
-    assert!(matches!(refused, Err(ApiError::MemberOutdated { needed_level: 27, .. })), "{refused:?}");
-
-    cluster.stop_node(1).await;
-    let request = v1::GetEventsRequest { consistency: OPTIMISTIC, ..everything("shop") };
-    assert!(waits_for_a_quorum(client.get_events(request)).await);
 }

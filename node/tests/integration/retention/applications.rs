@@ -120,10 +120,6 @@ async fn a_projection_shows_its_lag_and_its_failure_until_it_recovers() {
     let operator = Operator::new().await;
     operator.ok("boundary create orders").await;
     let at = operator.fill(3).await;
-    wait_until("all members keep failures", async || {
-        operator.client.cluster_info().await.unwrap().feature_level >= 20
-    })
-    .await;
     let request = v1::CatchUpSubscribeToEventsRequest {
         boundary: "orders".into(),
         subscriber_name: "totals".into(),

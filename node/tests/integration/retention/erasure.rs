@@ -207,6 +207,7 @@ async fn with_an_index_only_the_dry_run_searches_the_other_events_and_the_confir
     let report = operator.client.erase(&request, Duration::from_secs(60)).await.unwrap().report.unwrap();
     assert_eq!((report.changed.unwrap().events, report.kept.len()), (1, 0));
     assert!(report.warnings[0].contains("the report of its dry run lists those"), "{:?}", report.warnings);
+    assert_eq!(report.coded_warnings[0].code(), v1::WarningCode::SearchIncomplete);
     let left = operator.ok("read shop customer=c-7").await;
     assert!(left.contains("Joined") && !left.contains("Ann Lee"), "{left}");
 }

@@ -297,7 +297,6 @@ pub struct SubscriberBusy {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScanBudgetExceeded {
     /// The configuration key: check_scan_keys or check_scan_ms for a save, read_scan_keys or read_scan_ms for a read.
-    /// If an index for the query is still being built, " until the build of " and its name follow.
     #[prost(string, tag = "1")]
     pub limit: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
@@ -308,6 +307,22 @@ pub struct ScanBudgetExceeded {
     /// Fields that an index should cover; empty if no index can help.
     #[prost(string, repeated, tag = "4")]
     pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The index that will serve the search once it is built; empty if there is none.
+    #[prost(string, tag = "5")]
+    pub unfinished_index: ::prost::alloc::string::String,
+}
+/// Something that the caller should know about a request that has succeeded.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Warning {
+    /// What programs act on. Later releases add codes.
+    #[prost(enumeration = "WarningCode", tag = "1")]
+    pub code: i32,
+    /// For people. Its words may change in any release.
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    /// What the warning is about, if its code says so.
+    #[prost(string, tag = "3")]
+    pub subject: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -571,6 +586,107 @@ impl UnknownCause {
         }
     }
 }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum WarningCode {
+    Unspecified = 0,
+    /// No event matches the query of an erasure.
+    NoMatch = 1,
+    /// Events match the query of an erasure, but none has anything to remove.
+    NothingToRemove = 2,
+    /// No matching event has one of the fields of an erasure. Subject: that entry of `fields`, as the request has it.
+    FieldNotFound = 3,
+    /// An erasure leaves a name that may mean the same as an erased one, because of a rename or of its case.
+    AmbiguousName = 4,
+    /// An erasure removes a field that a schema requires. Subject: the event type.
+    RequiredFieldRemoved = 5,
+    /// The report of an erasure may lack places that keep a removed value.
+    SearchIncomplete = 6,
+    /// A new schema restricts what other schemas of its type accept. Subject: the event type.
+    SchemaNarrowed = 7,
+    /// The schemas of one type disagree about a field. Subject: the event type.
+    SchemasDisagree = 8,
+    /// A schema has keywords that do not count. Subject: the event type.
+    KeywordIgnored = 9,
+    /// A schema accepts every object. Subject: the event type.
+    SchemaAcceptsEverything = 10,
+    /// A schema of the request is retired. Subject: the event type.
+    SchemaRetired = 11,
+    /// The boundary lacks schemas that the caller may not declare. Clients add this one; a node never sends it.
+    SchemasNotDeclared = 12,
+    /// A stored reader, such as a consumer group, misses a renamed name.
+    RenameMissed = 13,
+    /// A renamed field has no index, so conditions on it search the whole history.
+    RenameNotIndexed = 14,
+    /// The boundary gets an index for a renamed name.
+    IndexAdded = 15,
+    /// The group has another query than the consumer expects.
+    QueryDiffers = 16,
+    /// The group has another `ordered_by` than the consumer expects.
+    OrderDiffers = 17,
+    /// The new query of a group matches events that the group has passed.
+    EventsPassed = 18,
+    /// A strict boundary would refuse the query as a condition.
+    ConditionRefused = 19,
+}
+impl WarningCode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "WARNING_CODE_UNSPECIFIED",
+            Self::NoMatch => "WARNING_CODE_NO_MATCH",
+            Self::NothingToRemove => "WARNING_CODE_NOTHING_TO_REMOVE",
+            Self::FieldNotFound => "WARNING_CODE_FIELD_NOT_FOUND",
+            Self::AmbiguousName => "WARNING_CODE_AMBIGUOUS_NAME",
+            Self::RequiredFieldRemoved => "WARNING_CODE_REQUIRED_FIELD_REMOVED",
+            Self::SearchIncomplete => "WARNING_CODE_SEARCH_INCOMPLETE",
+            Self::SchemaNarrowed => "WARNING_CODE_SCHEMA_NARROWED",
+            Self::SchemasDisagree => "WARNING_CODE_SCHEMAS_DISAGREE",
+            Self::KeywordIgnored => "WARNING_CODE_KEYWORD_IGNORED",
+            Self::SchemaAcceptsEverything => "WARNING_CODE_SCHEMA_ACCEPTS_EVERYTHING",
+            Self::SchemaRetired => "WARNING_CODE_SCHEMA_RETIRED",
+            Self::SchemasNotDeclared => "WARNING_CODE_SCHEMAS_NOT_DECLARED",
+            Self::RenameMissed => "WARNING_CODE_RENAME_MISSED",
+            Self::RenameNotIndexed => "WARNING_CODE_RENAME_NOT_INDEXED",
+            Self::IndexAdded => "WARNING_CODE_INDEX_ADDED",
+            Self::QueryDiffers => "WARNING_CODE_QUERY_DIFFERS",
+            Self::OrderDiffers => "WARNING_CODE_ORDER_DIFFERS",
+            Self::EventsPassed => "WARNING_CODE_EVENTS_PASSED",
+            Self::ConditionRefused => "WARNING_CODE_CONDITION_REFUSED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "WARNING_CODE_UNSPECIFIED" => Some(Self::Unspecified),
+            "WARNING_CODE_NO_MATCH" => Some(Self::NoMatch),
+            "WARNING_CODE_NOTHING_TO_REMOVE" => Some(Self::NothingToRemove),
+            "WARNING_CODE_FIELD_NOT_FOUND" => Some(Self::FieldNotFound),
+            "WARNING_CODE_AMBIGUOUS_NAME" => Some(Self::AmbiguousName),
+            "WARNING_CODE_REQUIRED_FIELD_REMOVED" => Some(Self::RequiredFieldRemoved),
+            "WARNING_CODE_SEARCH_INCOMPLETE" => Some(Self::SearchIncomplete),
+            "WARNING_CODE_SCHEMA_NARROWED" => Some(Self::SchemaNarrowed),
+            "WARNING_CODE_SCHEMAS_DISAGREE" => Some(Self::SchemasDisagree),
+            "WARNING_CODE_KEYWORD_IGNORED" => Some(Self::KeywordIgnored),
+            "WARNING_CODE_SCHEMA_ACCEPTS_EVERYTHING" => {
+                Some(Self::SchemaAcceptsEverything)
+            }
+            "WARNING_CODE_SCHEMA_RETIRED" => Some(Self::SchemaRetired),
+            "WARNING_CODE_SCHEMAS_NOT_DECLARED" => Some(Self::SchemasNotDeclared),
+            "WARNING_CODE_RENAME_MISSED" => Some(Self::RenameMissed),
+            "WARNING_CODE_RENAME_NOT_INDEXED" => Some(Self::RenameNotIndexed),
+            "WARNING_CODE_INDEX_ADDED" => Some(Self::IndexAdded),
+            "WARNING_CODE_QUERY_DIFFERS" => Some(Self::QueryDiffers),
+            "WARNING_CODE_ORDER_DIFFERS" => Some(Self::OrderDiffers),
+            "WARNING_CODE_EVENTS_PASSED" => Some(Self::EventsPassed),
+            "WARNING_CODE_CONDITION_REFUSED" => Some(Self::ConditionRefused),
+            _ => None,
+        }
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EventToSave {
     /// A label of at most 128 bytes. Empty: the server generates one. Not checked for uniqueness.
@@ -636,11 +752,11 @@ pub struct SaveEventsRequest {
     /// Stands for the caller's own request, at most 64 KiB. Its hash is kept with the idempotency key, for `GetWriteResult`.
     #[prost(string, tag = "8")]
     pub fingerprint: ::prost::alloc::string::String,
-    /// Needs `consistency` and feature level 27. A repeat under the same idempotency key may have another one.
+    /// Needs `consistency`. A repeat under the same idempotency key may have another one.
     #[prost(message, optional, tag = "9")]
     pub basis: ::core::option::Option<Basis>,
     /// A second source, which is stored with `tracking` unless the boundary already has it. It never fails the append, and a repeat
-    /// under the same idempotency key may have another one. Ignored without `tracking`, and below feature level 28.
+    /// under the same idempotency key may have another one. Ignored without `tracking`.
     #[prost(message, optional, tag = "10")]
     pub tracking_alias: ::core::option::Option<Tracking>,
 }
@@ -1079,6 +1195,9 @@ pub struct ExplainQueryResponse {
     /// query has one, cannot use one, or if the boundary is small.
     #[prost(string, tag = "13")]
     pub lookup_advice: ::prost::alloc::string::String,
+    /// `schema_warning` with its code.
+    #[prost(message, repeated, tag = "14")]
+    pub coded_warnings: ::prost::alloc::vec::Vec<Warning>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CriterionPlan {
@@ -1119,18 +1238,18 @@ pub struct ReadState {
     /// The cut: retention has removed all events up to here. Absent: none.
     #[prost(message, optional, tag = "7")]
     pub removed_to: ::core::option::Option<Position>,
-    /// A state that was folded from earlier reads is stale once one of these three has changed. Keep no such state from a node
-    /// that omits them.
+    /// A state that was folded from earlier reads is stale once one of these three has changed.
     /// Changes when the boundary is created again.
     #[prost(uint64, optional, tag = "8")]
     pub incarnation: ::core::option::Option<u64>,
     /// Changes when an erasure changes events of the boundary.
     #[prost(uint64, optional, tag = "9")]
     pub erased_id: ::core::option::Option<u64>,
-    /// Changes with the cluster's identity, as after a restore.
+    /// Changes with the cluster's identity, as after a restore. Absent until the node has the nonce of its cluster: keep no such state
+    /// from that read.
     #[prost(uint64, optional, tag = "10")]
     pub cluster_digest: ::core::option::Option<u64>,
-    /// An opaque value for `Basis`. Absent below feature level 27.
+    /// An opaque value for `Basis`. Absent as long as `cluster_digest` is.
     #[prost(uint64, optional, tag = "11")]
     pub view_token: ::core::option::Option<u64>,
 }
@@ -1146,7 +1265,6 @@ pub struct PingResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetServerInfoRequest {}
-#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetServerInfoResponse {
     #[prost(string, tag = "1")]
@@ -1678,7 +1796,7 @@ pub mod event_store_server {
         ) -> std::result::Result<
             tonic::Response<super::CountEventsResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Returns the latest match of each criterion, all from one snapshot.
         async fn get_latest_by_criteria(
             &self,
@@ -1702,7 +1820,7 @@ pub mod event_store_server {
         ) -> std::result::Result<
             tonic::Response<super::GetWriteResultResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Returns the saves that depended on an event, as far as one page of a read may search.
         async fn get_dependents(
             &self,
@@ -1710,7 +1828,7 @@ pub mod event_store_server {
         ) -> std::result::Result<
             tonic::Response<super::GetDependentsResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Returns the stored position of a tracked source.
         async fn get_tracking(
             &self,
@@ -2567,7 +2685,6 @@ pub struct BoundaryStatistics {
     #[prost(uint64, tag = "6")]
     pub scheduled: u64,
     /// What counts against `Quota.stored_bytes`: the events, and the conditions and tracked sources of their saves.
-    /// 0 from a node of an earlier release, where that is `bytes`.
     #[prost(uint64, tag = "7")]
     pub quota_bytes: u64,
 }
@@ -3223,7 +3340,7 @@ pub mod boundaries_server {
         ) -> std::result::Result<
             tonic::Response<super::ChangeBoundaryResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Lists what keeps retention from removing events.
         async fn list_holds(
             &self,
@@ -3231,7 +3348,7 @@ pub mod boundaries_server {
         ) -> std::result::Result<
             tonic::Response<super::ListHoldsResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
     }
     /// Namespaces, each with one ordered log.
     #[derive(Debug)]
@@ -4386,9 +4503,12 @@ pub struct CreateGroupResponse {
     /// Set if the request lets retention remove events.
     #[prost(message, optional, tag = "2")]
     pub removes: ::core::option::Option<RetentionPreview>,
-    /// Set if the query lacks a renamed name.
+    /// The message of `coded_warnings`.
     #[prost(string, tag = "3")]
     pub warning: ::prost::alloc::string::String,
+    /// Has one if the query lacks a renamed name.
+    #[prost(message, repeated, tag = "4")]
+    pub coded_warnings: ::prost::alloc::vec::Vec<Warning>,
 }
 /// The settings are those of `GroupDefinition`; 0 leaves one as it is.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4458,9 +4578,12 @@ pub struct ChangeGroupQueryResponse {
     /// False if counting would have taken more than one page of a read may. Both numbers are lower bounds then.
     #[prost(bool, tag = "4")]
     pub is_exact: bool,
-    /// Set if the query lacks a renamed name.
+    /// The message of `coded_warnings`.
     #[prost(string, tag = "5")]
     pub warning: ::prost::alloc::string::String,
+    /// Has one if the query lacks a renamed name.
+    #[prost(message, repeated, tag = "6")]
+    pub coded_warnings: ::prost::alloc::vec::Vec<Warning>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SkipBacklogRequest {
@@ -4590,7 +4713,7 @@ pub struct Group {
     #[prost(message, repeated, tag = "12")]
     pub consumers: ::prost::alloc::vec::Vec<Consumer>,
     /// The incarnation of the group's boundary. An import keeps the epochs of groups, so only incarnation and epoch
-    /// together identify a group. 0: the node runs an earlier release, which also lacks the verdict `release`.
+    /// together identify a group.
     #[prost(uint64, tag = "13")]
     pub incarnation: u64,
     /// False if counting the backlog would have taken more than one page of a read may, or the caller may not read its events.
@@ -4741,12 +4864,11 @@ pub struct ConsumeOpen {
     #[prost(bool, tag = "7")]
     pub change_query: bool,
     /// Up to 32 random bytes that are the same in all streams of one running worker. They tell a broken stream from a crash. The new
-    /// stream gets deliveries with `is_carried_over`. A node of an earlier release ignores it.
+    /// stream gets deliveries with `is_carried_over`.
     /// A worker must settle every delivery, also one that has timed out: until then, it does not get that event again.
     #[prost(bytes = "bytes", tag = "8")]
     pub worker_id: ::prost::bytes::Bytes,
     /// Compare the group with `create`, but do not create it. That always holds for a caller without the permission MANAGE.
-    /// A leader below feature level 31 ignores it.
     #[prost(bool, tag = "9")]
     pub must_exist: bool,
 }
@@ -4801,11 +4923,11 @@ pub struct Nack {
     /// If the event is parked, the first 512 bytes are stored.
     #[prost(string, tag = "2")]
     pub reason: ::prost::alloc::string::String,
-    /// The delay is at least the group's backoff, and gets up to a quarter of jitter. A node of an earlier release ignores this.
+    /// The delay is at least the group's backoff, and gets up to a quarter of jitter.
     #[prost(bool, tag = "3")]
     pub backs_off: bool,
     /// The failure is not the event's: it is delivered again as the same attempt, and its backoff still doubles. A new leader forgets
-    /// the delay. A node of an earlier release counts the attempt.
+    /// the delay.
     #[prost(bool, tag = "4")]
     pub keeps_attempt: bool,
 }
@@ -4851,10 +4973,13 @@ pub struct ConsumeStarted {
     /// Absent for a fan-out.
     #[prost(message, optional, tag = "2")]
     pub group: ::core::option::Option<Group>,
-    /// For people: how the group's query or `ordered_by` differs from `create`, or which events a change of the query has passed.
-    /// Empty: in no way. Absent: the node runs an earlier release, which also ignores `change_query`.
+    /// The messages of `coded_warnings`, joined by semicolons.
     #[prost(string, optional, tag = "3")]
     pub difference: ::core::option::Option<::prost::alloc::string::String>,
+    /// How the group's query or `ordered_by` differs from `create`, which events a change of the query has passed, and which renamed
+    /// names the query lacks.
+    #[prost(message, repeated, tag = "4")]
+    pub coded_warnings: ::prost::alloc::vec::Vec<Warning>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Deliveries {
@@ -5412,7 +5537,7 @@ pub mod groups_server {
         ) -> std::result::Result<
             tonic::Response<super::ChangeGroupResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Moves a group's floor back, and forgets what was settled, retried or parked after it. Consumers are disconnected, too.
         async fn rewind_group(
             &self,
@@ -5420,7 +5545,7 @@ pub mod groups_server {
         ) -> std::result::Result<
             tonic::Response<super::RewindGroupResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Changes the query for the events after a group's floor. What was settled stays settled. Consumers are disconnected, too.
         async fn change_group_query(
             &self,
@@ -5428,7 +5553,7 @@ pub mod groups_server {
         ) -> std::result::Result<
             tonic::Response<super::ChangeGroupQueryResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Moves a group's floor forward, so that its backlog is never delivered. Parked events stay. Consumers are disconnected, too.
         async fn skip_backlog(
             &self,
@@ -5436,7 +5561,7 @@ pub mod groups_server {
         ) -> std::result::Result<
             tonic::Response<super::SkipBacklogResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
     }
     /// Consumer groups: consumers share the events of a boundary and settle each one. A group is durable, and collects
     /// events even while no consumer is connected. To publish over a stream, use EventStore.SaveEventsStream.
@@ -6118,7 +6243,7 @@ pub struct IndexDefinition {
     #[prost(message, optional, tag = "5")]
     pub r#where: ::core::option::Option<Query>,
     /// The index stores a copy of each event, so a context is read with one search. It leaves out an event whose copies
-    /// in it would exceed 8 KiB. Needs feature level 32. A node below that level ignores the field, and returns it unset.
+    /// in it would exceed 8 KiB.
     #[prost(bool, tag = "6")]
     pub holds_events: bool,
 }
@@ -6834,7 +6959,7 @@ pub mod indexes_server {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScrubRequest {
-    /// Members with RocksDB copy all rows instead of rewriting single files, which also compresses old files. Needs feature level 29.
+    /// Members with RocksDB copy all rows instead of rewriting single files, which also compresses old files.
     #[prost(bool, tag = "1")]
     pub full: bool,
 }
@@ -7041,10 +7166,10 @@ pub struct MemberInfo {
     /// The same offset for the time that the member stamps into new entries. Set only for the leader.
     #[prost(sint64, optional, tag = "28")]
     pub stamp_offset_ms: ::core::option::Option<i64>,
-    /// The highest feature level that the member supports. 0: its release does not report one.
+    /// The highest feature level that the member supports. 0: it has not answered.
     #[prost(uint32, tag = "29")]
     pub feature_level: u32,
-    /// Free space on the disk of its data directory. Absent if its release or file system does not report it.
+    /// Free space on the disk of its data directory. Absent if its file system does not report it.
     #[prost(uint64, optional, tag = "30")]
     pub free_bytes: ::core::option::Option<u64>,
     /// Saves are refused unless a majority of the voters has this much free.
@@ -7100,19 +7225,19 @@ pub struct MemberInfo {
     /// Set while it refuses a snapshot for lack of disk space: the free bytes that it needs beyond `min_free_bytes`.
     #[prost(uint64, tag = "47")]
     pub snapshot_needs_bytes: u64,
-    /// How long the cluster has been unable to commit, as far as this member knows. Absent if its release does not report it.
+    /// How long the cluster has been unable to commit, as far as this member knows.
     #[prost(uint64, optional, tag = "48")]
     pub commit_wait_ms: ::core::option::Option<u64>,
     /// The time since it last gave up leadership because its entries reached no majority. Absent: not since it started.
     #[prost(uint64, optional, tag = "49")]
     pub abstained_ms_ago: ::core::option::Option<u64>,
-    /// Its progress, as the leader sees it. Absent if no leader has answered, or its release does not report it.
+    /// Its progress, as the leader sees it. Absent if no leader has answered.
     #[prost(message, optional, tag = "50")]
     pub replication: ::core::option::Option<Replication>,
     /// The time since its forwarded requests last failed to reach a leader whose heartbeats arrived. Absent: not since it started.
     #[prost(uint64, optional, tag = "51")]
     pub forwarding_stalled_ms_ago: ::core::option::Option<u64>,
-    /// The last committed entry that it has had for five seconds, or since before its start. 0: none, or its release does not report it.
+    /// The last committed entry that it has had for five seconds, or since before its start. 0: none.
     #[prost(uint64, tag = "52")]
     pub old_committed_index: u64,
     /// It has `archive.superseded = "serve"`, so a promotion or a take-over does not stop it.
@@ -7220,13 +7345,13 @@ pub struct GetActivityResponse {
     /// 60 minutes, oldest first. The last one is still running. A member forgets its counts when it restarts.
     #[prost(message, repeated, tag = "1")]
     pub minutes: ::prost::alloc::vec::Vec<ActivityMinute>,
-    /// Members that did not respond, or whose release does not count.
+    /// Members that did not respond.
     #[prost(uint64, repeated, tag = "2")]
     pub missing_node_ids: ::prost::alloc::vec::Vec<u64>,
     /// Those with recent saves that the caller may list, ascending by name. Each member counts at most 10,000.
     #[prost(message, repeated, tag = "3")]
     pub boundaries: ::prost::alloc::vec::Vec<BoundaryActivity>,
-    /// Those that responded, unless their release does not report it.
+    /// Those that responded.
     #[prost(message, repeated, tag = "4")]
     pub members: ::prost::alloc::vec::Vec<MemberUsage>,
 }
@@ -8074,7 +8199,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::GetNodeStateResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Counts the saves that all members have received, in each minute of the last hour.
         async fn get_activity(
             &self,
@@ -8082,7 +8207,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::GetActivityResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Compares the digests of all replicas at one log entry.
         async fn compare_replicas(
             &self,
@@ -8104,13 +8229,13 @@ pub mod cluster_server {
         async fn scrub(
             &self,
             request: tonic::Request<super::ScrubRequest>,
-        ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status> { drop(request); Err(tonic::Status::unimplemented("")) }
+        ) -> std::result::Result<tonic::Response<super::ScrubResponse>, tonic::Status>;
         /// Makes a member give up leadership and duties and send its clients to other members, until it restarts. Repeat the call until
         /// `waiting_for` is empty.
         async fn drain(
             &self,
             request: tonic::Request<super::DrainRequest>,
-        ) -> std::result::Result<tonic::Response<super::DrainResponse>, tonic::Status> { drop(request); Err(tonic::Status::unimplemented("")) }
+        ) -> std::result::Result<tonic::Response<super::DrainResponse>, tonic::Status>;
         /// Lists the client connections of one member.
         async fn list_connections(
             &self,
@@ -8118,7 +8243,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::ListConnectionsResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Returns the configuration, metrics, recent log and threads of one member.
         async fn get_diagnostics(
             &self,
@@ -8126,7 +8251,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::GetDiagnosticsResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Starts continuous backup to the archive that the members are configured with, or changes its policy. Safe to repeat.
         async fn start_archive(
             &self,
@@ -8134,7 +8259,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::StartArchiveResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Stops writing to the archive. Its objects stay, and no longer expire.
         async fn stop_archive(
             &self,
@@ -8142,7 +8267,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::StopArchiveResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Waits until everything that was acknowledged before the call can be restored from the archive. It looks for the objects that
         /// this needs, and does not read them.
         async fn flush_archive(
@@ -8151,7 +8276,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::FlushArchiveResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// As `Scrub`. It also takes a base, and deletes everything older from the archive.
         async fn scrub_archive(
             &self,
@@ -8159,7 +8284,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::ScrubArchiveResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Takes a base that shares no object with earlier ones, and then waits as `FlushArchive` does. Earlier points are no longer
         /// reported as restorable. Safe to repeat.
         async fn repair_archive(
@@ -8168,7 +8293,7 @@ pub mod cluster_server {
         ) -> std::result::Result<
             tonic::Response<super::RepairArchiveResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
     }
     #[derive(Debug)]
     pub struct ClusterServer<T> {
@@ -9399,7 +9524,6 @@ pub mod leases_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListScheduledRequest {
     #[prost(string, tag = "1")]
@@ -9432,7 +9556,7 @@ pub struct ListScheduledResponse {
     /// Where the last scheduled event stands. A listing has all that were there at its first page once `next_position` is after this.
     #[prost(message, optional, tag = "5")]
     pub last_position: ::core::option::Option<Position>,
-    /// The request has a query, and the node has applied it. A node of an earlier release ignores queries.
+    /// The request has a query, and the node has applied it.
     #[prost(bool, tag = "6")]
     pub is_filtered: bool,
 }
@@ -10579,7 +10703,7 @@ pub mod subscriptions_server {
         ) -> std::result::Result<
             tonic::Response<super::DeletePositionResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Moves a subscriber's stored position back. SUBSCRIBER_BUSY while the subscriber is connected.
         async fn rewind_position(
             &self,
@@ -10587,7 +10711,7 @@ pub mod subscriptions_server {
         ) -> std::result::Result<
             tonic::Response<super::RewindPositionResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
     }
     /// Streams events as they happen, from any node.
     #[derive(Debug)]
@@ -12733,7 +12857,7 @@ pub struct GetEventsStreamRequest {
     /// Chosen by the caller, returned with the answer; unique among its unanswered requests.
     #[prost(uint64, tag = "1")]
     pub request_id: u64,
-    /// Set one of `read`, `latest` and `write_result`. Older nodes refuse the last two as invalid.
+    /// Set one of `read`, `latest` and `write_result`.
     #[prost(message, optional, tag = "2")]
     pub read: ::core::option::Option<GetEventsRequest>,
     /// The timeout of this read. 0: the server's default.
@@ -13229,9 +13353,12 @@ pub struct DeclareSchemasResponse {
     pub schemas: ::prost::alloc::vec::Vec<DeclaredSchema>,
     #[prost(enumeration = "SchemaMode", tag = "2")]
     pub mode: i32,
-    /// For the application's log: retired schemas, ignored keywords, readers that miss a renamed name, and indexes for such names.
+    /// The messages of `coded_warnings`.
     #[prost(string, repeated, tag = "3")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For the application's log: retired schemas, ignored keywords, readers that miss a renamed name, and indexes for such names.
+    #[prost(message, repeated, tag = "4")]
+    pub coded_warnings: ::prost::alloc::vec::Vec<Warning>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeclaredSchema {
@@ -13266,7 +13393,7 @@ pub struct RetireSchemaResponse {
     /// The numbers of the schemas that the type accepts now.
     #[prost(uint32, repeated, tag = "1")]
     pub accepted: ::prost::alloc::vec::Vec<u32>,
-    /// The text of the withdrawn schema. Empty after `withdraw`: the node runs an earlier release, and has only retired it.
+    /// The text of the withdrawn schema. Empty without `withdraw`.
     #[prost(string, tag = "2")]
     pub withdrawn: ::prost::alloc::string::String,
 }
@@ -13295,7 +13422,7 @@ pub struct SchemaModeProgress {
     /// The head at which the current check ends.
     #[prost(message, optional, tag = "1")]
     pub until_position: ::core::option::Option<Position>,
-    /// STRICT if the boundary was strict before the request. Earlier releases also name other modes, which are ignored.
+    /// STRICT if the boundary was strict before the request. Other modes are ignored.
     #[prost(enumeration = "SchemaMode", optional, tag = "2")]
     pub previous_mode: ::core::option::Option<i32>,
 }
@@ -14273,17 +14400,20 @@ pub struct ErasureReport {
     /// Further names that the erasure covers because schemas link them to those of the request, such as `inbox of Registered`. At most 1,000.
     #[prost(string, repeated, tag = "6")]
     pub other_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Sentences about removed fields that a schema requires, and about renames that the erasure cannot follow, and about places that this
-    /// call did not search.
+    /// The messages of `coded_warnings`.
     #[prost(string, repeated, tag = "7")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// False from a release below feature level 24.
+    /// Always true.
     #[prost(bool, tag = "8")]
     pub follows_renames: bool,
     /// The values that the query compares with by `=` or `in`, and through which it matches no event. Types are left out. Empty if an
-    /// earlier call has changed events for this erasure, and from earlier releases.
+    /// earlier call has changed events for this erasure.
     #[prost(string, repeated, tag = "9")]
     pub unmatched_values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// About what the request does not find, removed fields that a schema requires, renames that the erasure cannot follow, and places
+    /// that this call did not search.
+    #[prost(message, repeated, tag = "10")]
+    pub coded_warnings: ::prost::alloc::vec::Vec<Warning>,
 }
 /// As the fields of `Erasure`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

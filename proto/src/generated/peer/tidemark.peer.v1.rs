@@ -10,7 +10,6 @@ pub struct ProbeResponse {
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub founders: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     /// The cluster id that `id_token` and `initial_members` gave when the cluster was founded, before any restore or `force-new`.
-    /// Empty: an earlier release.
     #[prost(bytes = "bytes", tag = "3")]
     pub origin: ::prost::bytes::Bytes,
 }
@@ -118,7 +117,7 @@ pub struct AppendEntriesRequest {
     /// The `disk_latency_ms` that a majority of the voters stays within; only in heartbeats, and only if it is known.
     #[prost(uint64, optional, tag = "6")]
     pub majority_disk_latency_ms: ::core::option::Option<u64>,
-    /// This field and the following ones are only in heartbeats. Older releases omit them.
+    /// This field and the following ones are only in heartbeats.
     #[prost(message, optional, tag = "7")]
     pub received: ::core::option::Option<ReceivedBytes>,
     /// How long the follower should hear nothing before it takes this leader for gone.
@@ -158,14 +157,13 @@ pub struct AppendEntriesResponse {
     /// The follower's wall clock, ms since 1970; only in answers to heartbeats.
     #[prost(fixed64, tag = "6")]
     pub wall_clock_ms: u64,
-    /// The highest feature level that the follower supports; only in answers to heartbeats. 0: an older release that
-    /// supports level 8.
+    /// The highest feature level that the follower supports; only in answers to heartbeats.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
-    /// Index of the follower's last applied entry; only in answers to heartbeats. Older releases omit it.
+    /// Index of the follower's last applied entry; only in answers to heartbeats.
     #[prost(uint64, optional, tag = "8")]
     pub applied_index: ::core::option::Option<u64>,
-    /// Only in answers to heartbeats. Older releases omit it.
+    /// Only in answers to heartbeats.
     #[prost(message, optional, tag = "9")]
     pub disk: ::core::option::Option<DiskSpace>,
     /// The longest of the follower's latest log syncs and of its unfinished disk work; only in answers to heartbeats.
@@ -178,7 +176,7 @@ pub struct AppendEntriesResponse {
     /// `has_unhealthy_disk`.
     #[prost(bool, tag = "12")]
     pub lacks_indexes: bool,
-    /// Only in answers to heartbeats. Older releases omit it.
+    /// Only in answers to heartbeats.
     #[prost(message, optional, tag = "13")]
     pub received: ::core::option::Option<ReceivedBytes>,
     /// The follower has spent most of the last seconds writing its log; only in answers to heartbeats.
@@ -315,7 +313,7 @@ pub struct SnapshotHeader {
     pub last_log_id: ::core::option::Option<crate::record::LogId>,
     #[prost(message, optional, tag = "6")]
     pub membership: ::core::option::Option<crate::record::StoredMembership>,
-    /// These three describe the state, and are 0 from older releases.
+    /// These three describe the state.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
     #[prost(uint64, tag = "8")]
@@ -432,7 +430,7 @@ pub struct ForwardRequest {
     /// The span of a sampled save, as in `tidemark.record.StoredEvent`.
     #[prost(bytes = "bytes", tag = "31")]
     pub trace: ::prost::bytes::Bytes,
-    /// The member that forwards. Its ids then ascend across its streams. 0: it runs an earlier release.
+    /// The member that forwards. Its ids then ascend across its streams.
     #[prost(uint64, tag = "32")]
     pub sender_id: u64,
     #[prost(
@@ -476,7 +474,6 @@ pub mod forward_request {
         PurgeParked(crate::record::ParkedRange),
         #[prost(message, tag = "19")]
         ImportRows(crate::record::ImportRows),
-        /// From feature level 10 on.
         #[prost(message, tag = "30")]
         ChangeGroups(crate::record::ChangeGroups),
     }
@@ -1002,12 +999,9 @@ pub struct ConsumeRequest {
     /// Instead of a request: the node stops. The leader sends no more events, and ends the stream after the consumer's settlements.
     #[prost(bool, tag = "3")]
     pub is_stopping: bool,
-    /// In the first message, from feature level 27 on: if the stream ends without `has_left`, the consumer may still be working.
+    /// Always set in the first message: a consumer may still be working after its stream has ended.
     #[prost(bool, tag = "4")]
     pub reports_leaving: bool,
-    /// Instead of a request, as the last message: the consumer has closed its stream or disconnected.
-    #[prost(bool, tag = "5")]
-    pub has_left: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConsumeResponse {

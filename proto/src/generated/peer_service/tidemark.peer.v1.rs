@@ -587,7 +587,7 @@ pub mod peer_server {
         ) -> std::result::Result<
             tonic::Response<crate::peer::OfferFilesResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
         /// Streams a header, blocks of rows or pieces of files, and a trailer, on a separate connection.
         async fn install_snapshot(
             &self,
@@ -681,7 +681,7 @@ pub mod peer_server {
         ) -> std::result::Result<
             tonic::Response<crate::peer::AdministerResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
     }
     #[derive(Debug)]
     pub struct PeerServer<T> {
@@ -1748,7 +1748,7 @@ pub mod admission_server {
         ) -> std::result::Result<
             tonic::Response<crate::peer::ProbeResponse>,
             tonic::Status,
-        > { drop(request); Err(tonic::Status::unimplemented("")) }
+        >;
     }
     /// For nodes that are not members yet. Both listeners serve it; with peer TLS only the peer listener does. Calls carry
     /// no metadata.

@@ -54,9 +54,7 @@ pub fn cause(progress: &Replication) -> Cause {
         let what = format!("it has not answered the leader for {}{error}", duration_ms(progress.silent_ms));
         (what, "Check that it runs, and the network from the leader to it.")
     } else if progress.is_refused {
-        let next =
-            "Its log says why. A node of an earlier release needs the leader's `limits.max_entry_bytes`.";
-        (format!("it does not accept them{error}"), next)
+        (format!("it does not accept them{error}"), "Its log says why.")
     } else if progress.is_disk_busy {
         let next = "It catches up by itself. If the lag grows, check its disk.";
         ("the entries that it has received wait for its disk".to_owned(), next)

@@ -14,6 +14,7 @@ fn member(node_id: u64) -> MemberInfo {
         store_id: vec![1; 16].into(),
         voter: true,
         reachable: true,
+        feature_level: FEATURE_LEVEL_BASELINE,
         first_log_index: 1,
         last_log_index: 5_000,
         committed_index: 5_000,
@@ -108,9 +109,10 @@ fn each_trouble_of_a_member_is_named() {
     );
     check(|node| node.nats_problem = "refused".into(), "Warning: node 2 cannot reach NATS");
     check(
-        |node| node.feature_level = 3,
-        "Warning: what is new in feature level 3 waits for the upgrade of node 1, 3",
+        |node| node.feature_level = 33,
+        "Warning: what is new in feature level 33 waits for the upgrade of node 1, 3",
     );
+    check(|node| node.feature_level = 31, "Problem: node 2 cannot run beside this release");
     check(
         |node| node.certificate_expires_at_ms = Some(NOW_MS + 86_400_000),
         "Warning: node 2's server certificate expires in 1d 0h",

@@ -201,7 +201,7 @@ async fn handshake(
         if entrance.takes_plain {
             return Ok(Some(Either::Left(connection)));
         }
-        let advice = "this port takes TLS only: use https:// and the authority's certificate";
+        let advice = "this port takes TLS only: put https:// before its address, and give the authority of its certificate (--ca)";
         if entrance.versions == HttpVersions::Both && http1::is_spoken(connection.borrow()).await {
             http1::refuse(&mut connection, http1::BAD_REQUEST, advice).await;
         } else if entrance.versions != HttpVersions::One {

@@ -6,7 +6,7 @@ use tidemark_state_machine::seeded;
 
 use super::Watchdog;
 use crate::{
-    network::traffic::{MemberTraffic, Report},
+    network::traffic::{MemberTraffic, Report, STANDSTILL_MAX},
     peer::Lane,
 };
 
@@ -55,13 +55,9 @@ impl Dialled {
         self.were_uploads.iter().filter(|was_upload| **was_upload).count() >= 2
     }
 
-    fn silence_max(&self, report: &Report) -> Duration {
+    fn silence_max(&self) -> Duration {
         let ping_and_response = 2 * self.keep_alive;
-        if self.lane.carries_bulk() {
-            report.standstill_max().max(ping_and_response)
-        } else {
-            ping_and_response
-        }
+        if self.lane.carries_bulk() { STANDSTILL_MAX.max(ping_and_response) } else { ping_and_response }
     }
 }
 
@@ -93,7 +89,7 @@ impl Watchdog for Dialled {
 
         self.silence += Self::TICK;
         self.unanswered = self.has_written.then(|| self.unanswered.unwrap_or_default() + Self::TICK);
-        if self.silence >= self.silence_max(&report) {
+        if self.silence >= self.silence_max() {
             return Err(format!("no byte has moved for {} s", self.silence.as_secs()));
         }
         // After a partition, TCP may wait as long again before it retransmits; a new connection does not. That is worth it

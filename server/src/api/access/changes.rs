@@ -97,7 +97,7 @@ impl Api {
 
 fn refused(refusal: Refusal) -> ApiError {
     match refusal {
-        Refusal::Invalid(field, why) => ApiError::InvalidRequest { field, why },
+        Refusal::Invalid(field, why) => ApiError::invalid(field, why),
         Refusal::TooMany(limit, maximum, actual) => ApiError::too_large(limit, maximum as u64, actual as u64),
         Refusal::NotFound(what) => ApiError::NotFound { what },
     }

@@ -10,10 +10,9 @@ use tidemark_proto::{
     v1,
 };
 use tidemark_raft::{MemberStatus, peer::PeerError};
-use tidemark_state_machine::{BoundaryState, command::FEATURE_LEVEL_QUOTAS};
 use tidemark_state_machine::{
+    BoundaryState,
     access::{AUDIT_BOUNDARY, AccessEvent, Subject, Verifier, rows},
-    command::FEATURE_LEVEL_ACCESS,
 };
 use tokio::time::{Instant, timeout};
 
@@ -48,7 +47,6 @@ impl Api {
         let mut audit =
             AuditLevel::try_from(request.audit).map_err(|_| ApiError::invalid("audit", "is unknown"))?;
         self.access.catch_up(deadline).await?;
-        self.router.await_level(FEATURE_LEVEL_ACCESS, deadline).await?;
         let is_unset = audit == AuditLevel::Unspecified && self.access.state().settings.audit() == audit;
         let mut incarnation = None;
         if audit > AuditLevel::Catalog || (is_unset && mode == AccessMode::Enforced) {
@@ -153,7 +151,7 @@ impl Api {
         let known = self.catalog.get(&request.boundary);
         let known = match boundaries::existing(known.as_deref(), &request.boundary) {
             Ok(known) if known.state != BoundaryState::Inactive => Some(known),
-            _ if self.has_kept_quota(&request.boundary, deadline).await? => None,
+            _ if self.has_kept_quota(&request.boundary).await? => None,
             known => Some(known?),
         };
         let limits = request.quota.unwrap_or_default();
@@ -170,10 +168,9 @@ impl Api {
     }
 
     /// Whether a name still has the quota of a deleted boundary.
-    async fn has_kept_quota(&self, name: &str, deadline: Instant) -> Result<bool, ApiError> {
+    async fn has_kept_quota(&self, name: &str) -> Result<bool, ApiError> {
         self.access.refresh().await?;
-        Ok(self.write_path().quotas().of(name).is_some()
-            && self.router.has_level(FEATURE_LEVEL_QUOTAS, deadline).await)
+        Ok(self.write_path().quotas().of(name).is_some())
     }
 
     /// `boundary` with its quota, as far as this node knows it.

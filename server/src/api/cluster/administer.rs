@@ -58,10 +58,7 @@ impl Api {
             timeout_at(deadline, peer.administer(peer::AdministerRequest { call: Some(call) })).await;
         // Not `UNAVAILABLE`: clients would take this node for the one that is down.
         let answer = answer.unwrap_or(Err(PeerError::TimedOut)).map_err(|error| {
-            ApiError::invalid(
-                "node_id",
-                format!("node {node_id} is down, or runs an earlier release ({error})"),
-            )
+            ApiError::invalid("node_id", format!("node {node_id} does not respond ({error})"))
         })?;
         answer.error.map_or(Ok(answer.response), |error| Err(decode::<v1::Error>(error)?.into()))
     }

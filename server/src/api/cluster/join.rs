@@ -8,7 +8,7 @@ use tidemark_proto::{
     v1::{AddMember, ChangeMembersRequest, change_members_request::Change},
 };
 use tidemark_raft::founding;
-use tidemark_state_machine::command::FEATURE_LEVEL_COMMON;
+use tidemark_state_machine::command::FEATURE_LEVEL_BASELINE;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
@@ -19,7 +19,7 @@ use crate::api::{
 
 /// The service. It holds the API weakly: a connection must not keep the database of a stopped node open.
 #[derive(Clone)]
-pub struct Admissions {
+pub(crate) struct Admissions {
     api: Weak<Api>,
     is_for_clients: bool,
     probed: peer::ProbeResponse,
@@ -77,7 +77,7 @@ impl Api {
         request: peer::JoinRequest,
         deadline: Instant,
     ) -> Result<peer::JoinResponse, ApiError> {
-        self.check_feature_level(request.feature_level.max(FEATURE_LEVEL_COMMON))?;
+        self.check_feature_level(request.feature_level)?;
         let cluster_id = self.raft.identity().cluster_id;
         if let Some(joined) = request.joined {
             if joined.cluster_id.as_ref() != cluster_id {
@@ -103,7 +103,7 @@ impl Api {
 
     /// The log may have commands that a node of an older release cannot apply.
     fn check_feature_level(&self, level: u32) -> Result<(), ApiError> {
-        let needed = self.raft.progress().borrow().feature_level;
+        let needed = self.raft.progress().borrow().feature_level.max(FEATURE_LEVEL_BASELINE);
         if level >= needed {
             return Ok(());
         }

@@ -66,7 +66,7 @@ impl Api {
     }
 
     /// Makes a change that another member forwards, because it believes that this one leads.
-    pub async fn change_members_here(
+    pub(crate) async fn change_members_here(
         &self,
         request: peer::ChangeMembersRequest,
     ) -> peer::ChangeMembersResponse {

@@ -9,7 +9,6 @@ use tidemark_raft::{Operation, Operations};
 use tidemark_state_machine::{
     Boundary, Fault,
     catalog::schemas,
-    command::{FEATURE_LEVEL_ERASURE, FEATURE_LEVEL_PREVIEWS},
     erasure::{self, ErasureRow, ErasureState, Pass, Plan, Planner},
     read::{self, Budget},
     scrub::Scrubs,
@@ -69,7 +68,6 @@ impl Api {
                 Ok((boundary.clone(), Arc::new(schemas::read(view, boundary.hash())?)))
             });
         let ((boundary, schemas), state) = found.await?;
-        self.router.await_level(FEATURE_LEVEL_ERASURE, deadline).await?;
         let is_new = valid.id.is_empty();
         if is_new {
             valid.until_ms = state.clock_ms;
@@ -113,10 +111,8 @@ impl Api {
         let mut row =
             ErasureRow { incarnation: boundary.incarnation.get(), ..convert::to_row(request, report.counts) };
         if is_new {
-            // Another member may get the confirmation, so all must know the long form.
-            let is_bound = self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_PREVIEWS;
             let random = self.environment.random.next_u64() as u32;
-            row.id = erasure::new_id(state.clock_ms, random, is_bound.then_some(&report.reach));
+            row.id = erasure::new_id(state.clock_ms, random, &report.reach);
         }
         // A repeat may no longer find the values that a new reference has, and a replay goes on without it.
         if let Some(before) = &before {
@@ -139,7 +135,8 @@ impl Api {
         let mut response = convert::to_response(erasure, &report, warnings);
         // A repeat or a replay is expected to find less.
         if let Some(report) = response.report.as_mut().filter(|_| pass != Pass::Repeat) {
-            report.warnings.extend(misses(&request.fields, report));
+            report.coded_warnings.extend(misses(&request.fields, report));
+            report.warnings = v1::Warning::messages(&report.coded_warnings);
         }
         Ok(response)
     }

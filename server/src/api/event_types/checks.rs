@@ -122,17 +122,15 @@ impl Api {
         deadline: Instant,
     ) -> Result<(), ApiError> {
         for row in request.rows.iter().filter(|row| row.key.first() == Some(&tables::SCHEMAS)) {
-            let (value, is_legacy) = (row.value.clone(), self.has_legacy_schemas(deadline).await);
-            let checked = self.validator.in_turn(BoundaryHash::of(&request.boundary), deadline, move |_| {
-                let row = schemas::imported(&value);
-                compile(
-                    &row.ok_or_else(|| {
+            let value = row.value.clone();
+            let checked =
+                self.validator.in_turn(BoundaryHash::of(&request.boundary), deadline, move |_| {
+                    let row = schemas::imported(&value);
+                    compile(&row.ok_or_else(|| {
                         ApiError::invalid("rows", "the schemas are damaged, or exceed a limit")
-                    })?,
-                    is_legacy,
-                )
-                .map(drop)
-            });
+                    })?)
+                    .map(drop)
+                });
             checked.await?;
         }
         Ok(())
@@ -203,7 +201,7 @@ impl Api {
         let query = validate::checked_query(&name, query.as_ref(), &self.limits)?;
         validate::event_schemas(&schemas, &self.limits)?;
         let expected = self.validator.in_turn(BoundaryHash::of(&name), deadline, move |_| {
-            compile(&with_declared(SchemasRow::default(), &schemas, false)?.0, false)
+            compile(&with_declared(SchemasRow::default(), &schemas)?.0)
         });
         let expected = expected.await?;
         let gaps = self

@@ -3,20 +3,21 @@
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use prost::Message;
-use tidemark_proto::{ApiError, query_text::observed_text, v1};
+use tidemark_proto::{
+    ApiError,
+    query_text::observed_text,
+    v1::{self, Warning, WarningCode},
+};
 use tidemark_schema::{Schemas, field_of};
 use tidemark_state_machine::{
     Boundary, Fault, IndexDefinition,
     catalog::schemas::{self, SchemaMode, SchemasRow},
-    command::FEATURE_LEVEL_RENAMES,
-    conditional::read_pending,
     consumer_group::{self, GROUPS_MAX},
     counters::counters,
     index::{
         backfill::{BackfillProgress, built},
         definition::CREATED_MAX,
     },
-    read,
 };
 use tidemark_storage::Snapshot;
 use tokio::time::{Instant, sleep};
@@ -67,14 +68,6 @@ impl Effects {
                     concealed::group_name(caller, name, &group.life.name)
                 )
             }));
-        }
-        if read::feature_level(view)? < FEATURE_LEVEL_RENAMES
-            && after.has_renames_beyond(before)
-            && !read_pending(view, boundary, None, (1, 0))?.events.is_empty()
-        {
-            effects.readers.push(format!(
-                "a pending fire_if in {name} misses renamed events until all members have feature level 24: finish the upgrade first"
-            ));
         }
         let mut present =
             Vec::from_iter(built(view, boundary)?.0.created().iter().map(|index| index.definition.clone()));
@@ -142,48 +135,48 @@ impl Api {
         request: &v1::DeclareSchemasRequest,
         row: &SchemasRow,
         deadline: Instant,
-    ) -> Result<Vec<String>, ApiError> {
+    ) -> Result<Vec<Warning>, ApiError> {
         let (name, is_strict) = (&request.boundary, row.mode() == SchemaMode::Strict);
-        let (Effects { readers: mut warnings, indexes, unindexed, events }, is_new) =
+        let (Effects { readers, indexes, unindexed, events }, is_new) =
             self.rename_effects(name, Some(row.clone()), deadline).await?;
-        if is_strict && !request.confirm && !warnings.is_empty() {
+        if is_strict && !request.confirm && !readers.is_empty() {
             let mut bytes = 0;
-            let named = warnings
+            let named = readers
                 .iter()
                 .take_while(|reader| {
                     bytes += reader.len();
                     bytes - reader.len() < NAMED_BYTES_MAX
                 })
                 .count();
-            let more = match warnings.len() - named {
+            let more = match readers.len() - named {
                 0 => String::new(),
                 more => format!("; a confirmed dry run lists {more} more"),
             };
             let why = format!(
                 "with these schemas, {}{more}. Nothing was declared. If you will do that before an event has the new name, confirm the rename",
-                warnings[..named].join("; ")
+                readers[..named].join("; ")
             );
             return Err(ApiError::invalid("confirm", why));
         }
-        if is_new && self.has_legacy_schemas(deadline).await {
-            warnings.push(format!(
-                "conditions and deadlines in {name} miss renamed events until all members have feature level 24: append none before that"
-            ));
-        }
+        let mut warnings =
+            Vec::from_iter(readers.into_iter().map(|reader| Warning::new(WarningCode::RenameMissed, reader)));
         if is_strict && !unindexed.is_empty() && events > self.limits.check_scan_keys / NOTICEABLE_SHARE {
-            warnings.push(format!(
+            warnings.push(Warning::new(WarningCode::RenameNotIndexed, format!(
                 "{name} has no index on {}. A condition that has only one of its names now searches the whole history, and can \
                  exceed check_scan_keys: if there are such conditions, create that index",
                 wording::listed(unindexed.into_iter())
-            ));
+            )));
         }
         let caller = restricted_caller();
         for (original, index) in indexes {
             let original = concealed::index_name(caller.as_ref(), name, &original);
             let gets = if request.dry_run { "would get" } else { "gets" };
-            warnings.push(format!(
-                "{name} {gets} the index {}, because {original} misses a renamed name",
-                concealed::index_name(caller.as_ref(), name, &index.name)
+            warnings.push(Warning::new(
+                WarningCode::IndexAdded,
+                format!(
+                    "{name} {gets} the index {}, because {original} misses a renamed name",
+                    concealed::index_name(caller.as_ref(), name, &index.name)
+                ),
             ));
             if !request.dry_run {
                 self.submit_index(name, index, deadline).await?;

@@ -3,14 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
-use tidemark_proto::{ApiError, v1};
+use tidemark_proto::{
+    ApiError,
+    v1::{self, Warning, WarningCode},
+};
+use tidemark_schema::{SchemaWarning, Schemas};
 use tidemark_state_machine::{
     Boundary,
     catalog::{
         ADMIN_BOUNDARY,
         schemas::{self, Excess, SchemaChange, SchemaEvent, SchemaMode, SchemaRow, SchemasRow},
     },
-    command::{FEATURE_LEVEL_RENAMES, FEATURE_LEVEL_SCHEMAS},
 };
 use tokio::time::Instant;
 
@@ -36,13 +39,12 @@ fn places_in(row: &SchemasRow) -> BTreeMap<(&String, &String), usize> {
 pub(super) fn with_declared(
     row: SchemasRow,
     declared: &[v1::EventTypeSchema],
-    is_legacy: bool,
 ) -> Result<(SchemasRow, Vec<usize>), ApiError> {
     let known = places_in(&row);
     let canonical = declared.iter().map(|v1::EventTypeSchema { event_type, schema, .. }| {
         let schema = tidemark_schema::canonical(schema).and_then(|schema| {
             // An application may lack the permission to declare what it has declared before in a new form.
-            if is_legacy || known.contains_key(&(event_type, &schema)) {
+            if known.contains_key(&(event_type, &schema)) {
                 Ok(schema)
             } else {
                 tidemark_schema::declared_form(&schema)
@@ -55,6 +57,36 @@ pub(super) fn with_declared(
     let places = places_in(&row);
     let places = canonical.iter().map(|(event_type, schema)| places[&(event_type, schema)]).collect();
     Ok((row, places))
+}
+
+/// Warns of what the schemas of one type do to each other.
+fn warnings_of_type(boundary: &str, event_type: &str, compiled: &Schemas) -> Vec<Warning> {
+    let narrowed = Some(compiled.narrowed(event_type)).filter(|names| !names.is_empty());
+    let narrowed = narrowed.map(|names| {
+        Warning::new(WarningCode::SchemaNarrowed, wording::narrowed(boundary, event_type, names))
+    });
+    let disagreements = wording::disagreements(boundary, event_type, compiled.disagreements(event_type))
+        .map(|message| Warning::new(WarningCode::SchemasDisagree, message));
+    narrowed.into_iter().chain(disagreements).map(|warning| warning.about(event_type)).collect()
+}
+
+/// Warns of what one schema of a request does not do.
+fn warnings_of_schema(boundary: &str, row: &SchemaRow, is_new: bool) -> Vec<Warning> {
+    let SchemaRow { event_type, number, schema, retired, .. } = row;
+    let warning = |code, what: &str| {
+        Warning::new(code, format!("schema {number} of {event_type} in {boundary} {what}")).about(event_type)
+    };
+    let own = tidemark_schema::warnings(schema, is_new).into_iter().map(|found| {
+        let code = match found {
+            SchemaWarning::Ignores(_) => WarningCode::KeywordIgnored,
+            SchemaWarning::AcceptsEverything => WarningCode::SchemaAcceptsEverything,
+        };
+        warning(code, &found.to_string())
+    });
+    let retired = retired.then(|| {
+        warning(WarningCode::SchemaRetired, "is retired; `tidemark type retire --undo` accepts it again")
+    });
+    own.chain(retired).collect()
 }
 
 impl Api {
@@ -72,37 +104,19 @@ impl Api {
         'again: loop {
             let (mut boundary, before) = self.changeable_schemas(&request.boundary, deadline).await?;
             let (known, declared) = (before.schemas.len(), request.schemas.clone());
-            let (name, is_legacy) = (request.boundary.clone(), self.has_legacy_schemas(deadline).await);
+            let name = request.boundary.clone();
             let checked = self.validator.in_turn(boundary.hash(), deadline, move |_| {
-                let (row, places) = with_declared(before, &declared, is_legacy)?;
-                let compiled = (row.schemas.len() > known)
-                    .then(|| compile_declared(&row, known, is_legacy))
-                    .transpose()?;
-                let changed = BTreeSet::from_iter(row.schemas[known..].iter().map(|new| &new.event_type));
+                let (row, places) = with_declared(before, &declared)?;
+                let compiled =
+                    (row.schemas.len() > known).then(|| compile_declared(&row, known)).transpose()?;
                 let mut warnings = Vec::new();
-                for (compiled, event_type) in
-                    compiled.iter().flat_map(|all| changed.iter().map(move |one| (all, one)))
-                {
-                    let narrowed = compiled.narrowed(event_type);
-                    warnings.extend(
-                        (!narrowed.is_empty()).then(|| wording::narrowed(&name, event_type, narrowed)),
-                    );
-                    warnings.extend(wording::disagreements(
-                        &name,
-                        event_type,
-                        compiled.disagreements(event_type),
-                    ));
+                if let Some(compiled) = &compiled {
+                    let changed = BTreeSet::from_iter(row.schemas[known..].iter().map(|new| &new.event_type));
+                    warnings
+                        .extend(changed.into_iter().flat_map(|one| warnings_of_type(&name, one, compiled)));
                 }
                 for at in BTreeSet::from_iter(&places) {
-                    let SchemaRow { event_type, number, schema, retired, .. } = &row.schemas[*at];
-                    let mut own = tidemark_schema::warnings(schema, *at >= known, is_legacy);
-                    own.extend(
-                        retired
-                            .then(|| "is retired; `tidemark type retire --undo` accepts it again".to_owned()),
-                    );
-                    warnings.extend(
-                        own.iter().map(|what| format!("schema {number} of {event_type} in {name} {what}")),
-                    );
+                    warnings.extend(warnings_of_schema(&name, &row.schemas[*at], *at >= known));
                 }
                 Ok((row, places, warnings))
             });
@@ -127,8 +141,11 @@ impl Api {
                 let SchemaRow { ref event_type, number, retired, .. } = row.schemas[at];
                 v1::DeclaredSchema { event_type: event_type.clone(), number, is_new: at >= known, retired }
             }));
-            let (warnings, _) = self.full_page(0).take_by(warnings, String::len);
-            return Ok(v1::DeclareSchemasResponse { warnings, schemas, mode: row.mode });
+            // The response has each message twice.
+            let (coded_warnings, _) =
+                self.full_page(0).take_by(warnings, |warning| 2 * warning.encoded_len());
+            let warnings = Warning::messages(&coded_warnings);
+            return Ok(v1::DeclareSchemasResponse { warnings, coded_warnings, schemas, mode: row.mode });
         }
     }
 
@@ -187,7 +204,6 @@ impl Api {
             let (subject, row) =
                 (Subject::Withdrawal(row.clone()), change.applied_to(row).map_err(too_large)?);
             if withdraw && !is_done {
-                self.router.await_level(FEATURE_LEVEL_RENAMES, deadline).await?;
                 let mut until = None;
                 while row.mode() == SchemaMode::Strict
                     && !self.check_stored(&boundary, &row, (&subject, may_read), &mut until, deadline).await?
@@ -240,19 +256,13 @@ impl Api {
         Ok(found.await?.0)
     }
 
-    /// Whether some member would not understand what feature level 24 adds to schemas.
-    pub(super) async fn has_legacy_schemas(&self, deadline: Instant) -> bool {
-        !self.router.has_level(FEATURE_LEVEL_RENAMES, deadline).await
-    }
-
     pub(super) async fn changeable_schemas(
         &self,
         name: &str,
         deadline: Instant,
     ) -> Result<(Boundary, SchemasRow), ApiError> {
         self.check_changeable(name, deadline).await?;
-        let found = self.schemas(name, ReadLevel::Linearizable, deadline).await?;
-        self.router.await_level(FEATURE_LEVEL_SCHEMAS, deadline).await.map(|()| found)
+        self.schemas(name, ReadLevel::Linearizable, deadline).await
     }
 
     /// Writes the change, unless the catalog has another one since `boundary` was read.

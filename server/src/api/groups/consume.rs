@@ -125,12 +125,13 @@ impl Api {
             }
         };
         let hash = group.life.boundary;
-        let difference =
-            wanted.create.as_ref().map(|create| difference(&wanted.boundary, &group.definition, create));
-        let difference = difference.unwrap_or_default();
-        let warnings = passed.into_iter().chain((!difference.is_empty()).then(|| difference.clone()));
-        let warnings = warnings.chain(self.warn_of_renames(&wanted.boundary, &group, deadline).await);
-        let warning = Some(Vec::from_iter(warnings).join("; "));
+        let differences =
+            wanted.create.as_ref().map(|create| differences(&wanted.boundary, &group.definition, create));
+        let differences = differences.unwrap_or_default();
+        let difference = v1::Warning::joined(&differences);
+        let passed = passed.map(|message| v1::Warning::new(v1::WarningCode::EventsPassed, message));
+        let renames = self.warn_of_renames(&wanted.boundary, &group, deadline).await;
+        let coded_warnings = Vec::from_iter(passed.into_iter().chain(differences).chain(renames));
         let opening = Opening {
             term,
             group,
@@ -148,8 +149,12 @@ impl Api {
         let session = self.groups.consume(opening, requests).await?;
         let node_id = self.raft.identity().node_id;
         let (raft, boundary) = (self.raft.clone(), wanted.boundary);
-        let consuming =
-            session.into_stream(v1::ConsumeStarted { node_id, group: Some(described), difference: warning });
+        let consuming = session.into_stream(v1::ConsumeStarted {
+            node_id,
+            group: Some(described),
+            difference: Some(v1::Warning::joined(&coded_warnings)),
+            coded_warnings,
+        });
         let explained = consuming.map_err(move |error| match error {
             ApiError::NotFound { .. } if is_gone(&*raft.database(), hash, incarnation) => {
                 ApiError::BoundaryDeleted { boundary: boundary.clone() }
@@ -162,7 +167,7 @@ impl Api {
 }
 
 /// What a consumer must know if it expects other events or another order than its group has; otherwise nothing.
-fn difference(boundary: &str, group: &GroupDefinition, wanted: &GroupDefinition) -> String {
+fn differences(boundary: &str, group: &GroupDefinition, wanted: &GroupDefinition) -> Vec<v1::Warning> {
     let query = |definition: &GroupDefinition| {
         let text = definition.query.as_ref().map(|query| query_text(&query_to_message(query)));
         format!("{:.QUERY_CHARACTERS_MAX$}", text.as_deref().unwrap_or("*"))
@@ -184,7 +189,9 @@ fn difference(boundary: &str, group: &GroupDefinition, wanted: &GroupDefinition)
         let (has, wants) = (order(group), order(wanted));
         format!("{subject} delivers events {has}, but the consumer expects them {wants}: for that, create another group")
     });
-    Vec::from_iter(of_query.into_iter().chain(of_order)).join("; ")
+    let of_query = of_query.map(|message| v1::Warning::new(v1::WarningCode::QueryDiffers, message));
+    let of_order = of_order.map(|message| v1::Warning::new(v1::WarningCode::OrderDiffers, message));
+    of_query.into_iter().chain(of_order).collect()
 }
 
 /// Whether this incarnation of a boundary is over.

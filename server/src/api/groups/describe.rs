@@ -173,7 +173,10 @@ impl Api {
     }
 
     /// Answers another node that asks for groups because this one leads.
-    pub async fn groups_here(&self, request: &peer::DescribeGroupsRequest) -> peer::DescribeGroupsResponse {
+    pub(crate) async fn groups_here(
+        &self,
+        request: &peer::DescribeGroupsRequest,
+    ) -> peer::DescribeGroupsResponse {
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms.into());
         match self.groups_led(&request.boundary, &request.name, deadline).await {
             Ok(groups) => peer::DescribeGroupsResponse {

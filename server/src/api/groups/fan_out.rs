@@ -63,6 +63,7 @@ impl Api {
             node_id: self.raft.identity().node_id,
             group: None,
             difference: Some(String::new()),
+            coded_warnings: Vec::new(),
         };
         let first = v1::ConsumeResponse { item: Some(Item::Started(started)) };
         let rest = futures::stream::unfold(Some(fan_out), |fan_out| async {

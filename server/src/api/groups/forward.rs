@@ -15,7 +15,6 @@ use tidemark_raft::{
     Leadership,
     peer::{PeerError, Stream},
 };
-use tidemark_state_machine::command::FEATURE_LEVEL_FAILOVER;
 use tokio::sync::{oneshot, watch};
 
 use super::consume::first;
@@ -91,9 +90,7 @@ impl Api {
             request: request.encode_to_vec().into(),
             ..Default::default()
         };
-        // A leader of an earlier release then waits for `has_left`, which never comes, and so frees no event when the stream ends.
-        let reports_leaving = self.raft.progress().borrow().feature_level >= FEATURE_LEVEL_FAILOVER;
-        let first = futures::stream::iter([peer::ConsumeRequest { reports_leaving, ..encode(open) }]);
+        let first = futures::stream::iter([peer::ConsumeRequest { reports_leaving: true, ..encode(open) }]);
         let reads = Arc::clone(&self.reads);
         let stopping = async move { reads.stopping().await }.boxed().shared();
         let notice = stopping
@@ -160,9 +157,7 @@ impl Api {
         let opening = tokio::time::timeout_at(deadline, requests.next()).await;
         let opening = opening.ok().flatten().ok_or(ApiError::DeadlineExceeded)?;
         let node_id = opening.node_id;
-        // Only a follower of an earlier release sends `has_left`.
         let all = futures::stream::iter([opening]).chain(requests);
-        let all = all.take_while(|request| std::future::ready(!request.has_left));
         let decode = |request: peer::ConsumeRequest| {
             if request.is_stopping {
                 return Err(ApiError::Stopping);

@@ -57,19 +57,22 @@ impl Api {
     ) -> Result<v1::CreateGroupResponse, ApiError> {
         let wanted = validate::create_group(request, &self.limits)?;
         let (group, removes) = self.ensure_group(&wanted, request.confirm, deadline).await?;
+        let coded_warnings = Vec::from_iter(self.warn_of_renames(&request.boundary, &group, deadline).await);
         Ok(v1::CreateGroupResponse {
             group: Some(self.describe_stored(&request.boundary, &group, deadline).await),
             removes,
-            warning: self.warn_of_renames(&request.boundary, &group, deadline).await.unwrap_or_default(),
+            warning: v1::Warning::joined(&coded_warnings),
+            coded_warnings,
         })
     }
 
-    async fn warn_of_renames(&self, boundary: &str, group: &Group, deadline: Instant) -> Option<String> {
+    async fn warn_of_renames(&self, boundary: &str, group: &Group, deadline: Instant) -> Option<v1::Warning> {
         let known = self.catalog.get(boundary).filter(|known| known.schemas_id.is_some())?;
         let query = group.definition.query.clone()?;
         let misses =
             self.validator.with_rules(&known, deadline, move |rules, _| Ok(rules.lacking_names(&query)));
-        Some(format!("the group {} of {boundary} {}", group.life.name, misses.await.ok()??))
+        let message = format!("the group {} of {boundary} {}", group.life.name, misses.await.ok()??);
+        Some(v1::Warning::new(v1::WarningCode::RenameMissed, message))
     }
 
     /// The group exists, even if the leader cannot say any more what it does.
@@ -197,7 +200,7 @@ impl Api {
         let removes = self.announce(&request.boundary, release, request.confirm, deadline).await?;
         loop {
             let delete = GroupRequest::Delete(DeleteGroup { time_ms: 0, group: life.clone() });
-            let delete = delete.within(vec![incarnation], &self.raft);
+            let delete = delete.within(vec![incarnation]);
             match self.router.submit(WriteRequest::Single(UnstampedCommand::Group(delete)), deadline).await? {
                 WriteAnswer::Group(GroupAnswer::Deleted(DeleteGroupOutcome::Deleted { more: true })) => {}
                 // Another caller deleted it first.
@@ -261,7 +264,7 @@ impl Api {
         let last = range.last.map_or(frontier, |last| last.min(frontier));
         loop {
             let range = ParkedRange { time_ms: 0, group: group.clone(), first, last };
-            let work = work(range).within(vec![incarnation], &self.raft);
+            let work = work(range).within(vec![incarnation]);
             match self.router.submit(WriteRequest::Single(UnstampedCommand::Group(work)), deadline).await? {
                 WriteAnswer::Group(GroupAnswer::Parked(ParkedOutcome::Done { count, next })) => {
                     changed += u64::from(count);

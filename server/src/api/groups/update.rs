@@ -99,12 +99,14 @@ impl Api {
         let v1::ChangeGroupQueryRequest { boundary, name, query, confirm } = request;
         let query = validate::group_query(query.as_ref(), &self.limits)?;
         let (group, dropped, passed) = self.replace_query(boundary, name, query, *confirm, deadline).await?;
+        let coded_warnings = Vec::from_iter(self.warn_of_renames(boundary, &group, deadline).await);
         Ok(v1::ChangeGroupQueryResponse {
             group: Some(self.describe_stored(boundary, &group, deadline).await),
             dropped: dropped.events,
             passed: passed.events,
             is_exact: dropped.is_exact && passed.is_exact,
-            warning: self.warn_of_renames(boundary, &group, deadline).await.unwrap_or_default(),
+            warning: v1::Warning::joined(&coded_warnings),
+            coded_warnings,
         })
     }
 

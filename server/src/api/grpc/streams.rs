@@ -11,7 +11,6 @@ use tidemark_proto::{
     record::Right,
     v1::{self, consume_request::Item},
 };
-use tidemark_state_machine::command::FEATURE_LEVEL_QUOTAS;
 use tokio::sync::oneshot;
 use tonic::{Response, Status, Streaming};
 
@@ -70,10 +69,6 @@ impl Admitted<'_, Api, Streaming<v1::ConsumeRequest>> {
             pass.check(&need, deadline).await?;
             if pass.restricted().is_some_and(|caller| !caller.may(Right::Manage, &open.boundary, None)) {
                 open.must_exist = true;
-                if !api.router.has_level(FEATURE_LEVEL_QUOTAS, deadline).await {
-                    // A leader of an earlier release would create the group.
-                    open.create = None;
-                }
             }
             let place = pass.subscriber_place()?;
             let (boundary, name, group) =

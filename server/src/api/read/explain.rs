@@ -66,6 +66,9 @@ impl Api {
         advised_fields.truncate(ADVISED_FIELDS_MAX);
         let (plans, next_index) =
             self.page_size(request.count).take_from(request.from_index, plans.into_iter().map(plan_message));
+        let slip = self.slip(&boundary, query, deadline).await?;
+        let coded_warnings =
+            Vec::from_iter(slip.map(|why| v1::Warning::new(v1::WarningCode::ConditionRefused, why)));
         Ok(v1::ExplainQueryResponse {
             plans,
             next_index,
@@ -74,7 +77,8 @@ impl Api {
             latest_position: Some(position_to_message(latest.position().unwrap_or(Position::NONE))),
             advised_fields,
             read_state: Some(state),
-            schema_warning: self.slip(&boundary, query, deadline).await?.unwrap_or_default(),
+            schema_warning: v1::Warning::joined(&coded_warnings),
+            coded_warnings,
             ..hints
         })
     }

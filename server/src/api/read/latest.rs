@@ -79,8 +79,8 @@ impl Api {
                     maximum,
                     index: u32::try_from(index).unwrap_or(u32::MAX),
                     fields: read::fields_to_index(search.asked[index].query()),
+                    unfinished_index: unfinished,
                 }
-                .with_unfinished_index(unfinished.as_deref())
             },
         )
     }

@@ -54,7 +54,7 @@ impl Api {
         for (node_id, answer) in self.ask_members(of_peers).await {
             match answer.and_then(|answer| Ok((decoded(answer.subscriptions)?, answer.next_token))) {
                 Ok((found, end)) => {
-                    subscriptions.extend(with_ids(found));
+                    subscriptions.extend(found);
                     ends.push(end);
                 }
                 Err(error) => unanswered.push(v1::UnansweredNode { node_id, problem: error.to_string() }),
@@ -118,7 +118,7 @@ impl Api {
     /// # Errors
     ///
     /// [`PeerError`] when the database cannot be read.
-    pub async fn subscriptions_here(
+    pub(crate) async fn subscriptions_here(
         &self,
         request: &peer::ListSubscriptionsRequest,
     ) -> Result<peer::ListSubscriptionsResponse, PeerError> {
@@ -169,11 +169,6 @@ pub(in crate::api) fn token(subscription: &v1::Subscription) -> Bytes {
 /// No name has a NUL in it.
 fn name_token(boundary: &str, subscriber: &str) -> String {
     format!("{boundary}\0{subscriber}\0")
-}
-
-/// A member of an older release gives no ids. It sends all of its subscriptions, in the order in which they began.
-fn with_ids(found: Vec<v1::Subscription>) -> impl Iterator<Item = v1::Subscription> {
-    (1..).zip(found).map(|(id, one)| if one.id == 0 { v1::Subscription { id, ..one } } else { one })
 }
 
 /// What this node sends to others.

@@ -6,7 +6,7 @@ use tidemark_proto::{
 };
 use tidemark_state_machine::{
     Boundary, PositionOutcome, PositionReader,
-    command::{CommitPositions, FEATURE_LEVEL_APPLICATIONS, PositionAction, PositionCommit, ReportedHealth},
+    command::{CommitPositions, PositionAction, PositionCommit, ReportedHealth},
     consumer_group::REASON_BYTES_MAX,
     positions::{self, SubscriberFailure},
     retention::Release,
@@ -126,17 +126,13 @@ impl Api {
         Ok(())
     }
 
-    /// What a commit does beyond an advance. Nothing while a member could not apply that: the position matters more.
+    /// What a commit does beyond an advance.
     pub(super) async fn report_in(
         &self,
         request: &v1::CommitPositionRequest,
         reader: &PositionReader,
         deadline: Instant,
     ) -> Result<(PositionAction, ReportedHealth), ApiError> {
-        let is_plain = !request.rewind && !request.has_recovered && request.failure.is_none();
-        if is_plain || !self.router.has_level(FEATURE_LEVEL_APPLICATIONS, deadline).await {
-            return Ok(Default::default());
-        }
         let action = if request.rewind { PositionAction::Replace } else { PositionAction::Advance };
         if let Some(failure) = &request.failure {
             let message = failure.message[..failure.message.floor_char_boundary(REASON_BYTES_MAX)].to_owned();

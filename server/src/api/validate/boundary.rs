@@ -18,7 +18,9 @@ use crate::convert::definition_to_message;
 ///
 /// # Errors
 /// [`ApiError::InvalidRequest`] with the field, [`ApiError::LimitExceeded`].
-pub fn boundary_definition(definition: &v1::BoundaryDefinition) -> Result<BoundaryDefinition, ApiError> {
+pub(crate) fn boundary_definition(
+    definition: &v1::BoundaryDefinition,
+) -> Result<BoundaryDefinition, ApiError> {
     let name = Field::Request("definition.name");
     name.required(&definition.name)?;
     if !is_valid_name(&definition.name) {

@@ -39,7 +39,7 @@ const FIRST_VERSION: u8 = 1;
 ///
 /// Such UUIDs begin with the time at which they were made, so the rows of saves of one time lie side by side. Those of hashes
 /// lie anywhere, and each save costs a search and, with SQLite, a page of its own.
-pub fn idempotency_key_hash(key: &str) -> Bytes {
+pub(crate) fn idempotency_key_hash(key: &str) -> Bytes {
     if let Some(uuid) = time_ordered(key) {
         return Bytes::copy_from_slice(uuid.as_bytes());
     }

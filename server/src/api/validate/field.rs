@@ -70,7 +70,7 @@ pub(super) fn boundary_name(name: &str, limits: &Limits) -> Result<(), ApiError>
 
 /// `error` with another path for its field.
 pub(super) fn renamed(mut error: ApiError, rename: impl Fn(&str) -> String) -> ApiError {
-    if let ApiError::InvalidRequest { field: path, .. } | ApiError::LimitExceeded { limit: path, .. } =
+    if let ApiError::InvalidRequest { field: path, .. } | ApiError::LimitExceeded { field: Some(path), .. } =
         &mut error
     {
         *path = rename(path);

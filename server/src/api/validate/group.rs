@@ -106,7 +106,12 @@ pub fn consumer(open: &v1::ConsumeOpen, limits: &Limits) -> Result<ValidConsumer
 ///
 /// # Errors
 /// [`ApiError::InvalidRequest`] with the field.
-pub fn group_of(boundary: &str, field: &'static str, name: &str, limits: &Limits) -> Result<(), ApiError> {
+pub(crate) fn group_of(
+    boundary: &str,
+    field: &'static str,
+    name: &str,
+    limits: &Limits,
+) -> Result<(), ApiError> {
     boundary_name(boundary, limits)?;
     Field::Request(field).required(name)?;
     Field::Request(field).label(name, limits)
@@ -127,7 +132,7 @@ pub fn list_parked(request: &v1::ListParkedRequest, limits: &Limits) -> Result<P
 ///
 /// # Errors
 /// [`ApiError::InvalidRequest`] with the field.
-pub fn parked_range(
+pub(crate) fn parked_range(
     first: Option<&v1::Position>,
     last: Option<&v1::Position>,
 ) -> Result<ValidParkedRange, ApiError> {

@@ -60,7 +60,7 @@ pub fn create_index(request: &v1::CreateIndexRequest, limits: &Limits) -> Result
 ///
 /// # Errors
 /// [`ApiError::InvalidRequest`] with the field.
-pub fn index_name(boundary: &str, name: &str, limits: &Limits) -> Result<(), ApiError> {
+pub(crate) fn index_name(boundary: &str, name: &str, limits: &Limits) -> Result<(), ApiError> {
     boundary_name(boundary, limits)?;
     Field::Request("name").required(name)
 }

@@ -124,7 +124,7 @@ pub struct ValidLatest {
 ///
 /// # Errors
 /// [`ApiError::InvalidRequest`] with the field, [`ApiError::LimitExceeded`].
-pub fn get_latest(
+pub(crate) fn get_latest(
     request: &v1::GetLatestByCriteriaRequest,
     limits: &Limits,
 ) -> Result<ValidLatest, ApiError> {

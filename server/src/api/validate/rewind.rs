@@ -17,8 +17,8 @@ impl RewindTarget {
     pub(crate) fn new(after: Option<v1::Position>, since: Option<Timestamp>) -> Result<Self, ApiError> {
         match (after, since) {
             (Some(after), None) => place("after_position", Some(&after)).map(Self::After),
-            (None, Some(Timestamp { seconds, nanos })) => {
-                let time_ms = seconds.saturating_mul(1_000).saturating_add((nanos / 1_000_000).into());
+            (None, Some(time)) => {
+                let time_ms = tidemark_proto::text::times::to_ms(&time);
                 Ok(Self::Since { time_ms: u64::try_from(time_ms).unwrap_or(0).min(TIME_MS_MAX) })
             }
             _ => Err(ApiError::invalid("after_position", "set exactly one of after_position and since")),

@@ -42,7 +42,7 @@ pub fn list_scheduled(
 ///
 /// # Errors
 /// [`ApiError::InvalidRequest`] with the field.
-pub fn scheduled_event(
+pub(crate) fn scheduled_event(
     boundary: &str,
     position: Option<&v1::Position>,
     handle: u64,

@@ -8,7 +8,7 @@ mod read;
 mod save;
 
 use bytes::Bytes;
-use tidemark_proto::{ApiError, LimitKind, v1};
+use tidemark_proto::{ApiError, v1};
 
 use super::ValidSave;
 use crate::config::limits::Limits;
@@ -43,7 +43,7 @@ fn try_save(request: v1::SaveEventsRequest) -> Result<ValidSave, ApiError> {
 #[track_caller]
 fn assert_invalid<T: std::fmt::Debug>(result: Result<T, ApiError>, field: &str, why: &str) {
     match result {
-        Err(ApiError::InvalidRequest { field: found, why: reason }) => {
+        Err(ApiError::InvalidRequest { field: found, why: reason, .. }) => {
             assert_eq!(found, field, "{reason}");
             assert!(reason.contains(why), "{reason:?} has no {why:?} in it");
         }
@@ -66,7 +66,6 @@ fn assert_over_limit<T: std::fmt::Debug>(
     maximum: u64,
     actual: u64,
 ) {
-    let expected =
-        ApiError::LimitExceeded { limit: limit.to_owned(), maximum, actual, kind: LimitKind::Size };
+    let expected = ApiError::too_large(limit, maximum, actual);
     assert_eq!(result.expect_err("it is over the limit"), expected);
 }

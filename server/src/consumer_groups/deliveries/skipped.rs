@@ -27,7 +27,6 @@ struct Span {
 /// The values that have skipped events.
 #[derive(Debug, Default)]
 pub(super) struct Skipped {
-    is_allowed: bool,
     spans: BTreeMap<Key, Span>,
     /// Those without an open event.
     drained: BTreeSet<Key>,
@@ -50,18 +49,13 @@ impl Skipped {
 }
 
 impl DeliveryTracker {
-    /// From now on the state keeps as many settled ranges as skipped events make necessary.
-    pub(in crate::consumer_groups) fn allow_skipping(&mut self) {
-        self.skipped.is_allowed = true;
-    }
-
     /// Skips an event that the search has found, if its value has enough; whether it did.
     pub(super) fn skip(&mut self, position: Position, key: Key) -> bool {
         if let Some(span) = self.skipped.spans.get_mut(&key) {
             span.to = position;
             return true;
         }
-        let skips = self.skipped.is_allowed && self.has_enough(key);
+        let skips = self.has_enough(key);
         if skips {
             self.skipped.spans.insert(key, Span { after: position.just_before(), to: position });
             self.skipped.after.get_or_insert(position.just_before());

@@ -322,7 +322,6 @@ fn skipped_events_come_in_order_and_no_advance_passes_them() {
     // Every other event is of the value 0, which waits until the others are done.
     let key = |id: i64| [if id % 2 == 1 { 0 } else { 1 + (id * id / 7 % 5) as u8 }; 16];
     let mut tracker = tracker(usual());
-    tracker.allow_skipping();
     (1..=COUNT).for_each(|id| tracker.found(at(id), Some(key(id))));
     tracker.fetched_to(at(COUNT), []);
     tracker.deliver(at(1), 2, 0);

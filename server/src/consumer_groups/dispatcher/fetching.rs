@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tidemark_proto::{ApiError, v1};
 use tidemark_state_machine::{
     Fault,
-    command::{FEATURE_LEVEL_INCARNATIONS, Settlement, Verdict},
+    command::{Settlement, Verdict},
     consumer_group::definition::Ordering,
 };
 use tidemark_storage::Position;
@@ -60,15 +60,11 @@ impl Dispatcher {
         let wanted = self.wanted();
         let with_retries = self.read_retries_at.is_some_and(|at| at <= now);
         let counts = self.must_count && self.settle.is_none() && self.queue.is_empty();
-        let skips = self.shared.raft.progress().borrow().feature_level >= FEATURE_LEVEL_INCARNATIONS;
-        if skips {
-            self.tracker.allow_skipping();
-        }
-        let (seeks_doubtful, is_small) = (self.seeks_doubtful(), self.tracker.open() < OPEN_MAX);
+        let seeks_doubtful = self.seeks_doubtful();
         let has_room = if seeks_doubtful {
-            is_small
+            self.tracker.open() < OPEN_MAX
         } else {
-            self.tracker.fresh() < CANDIDATES_MAX && (skips || is_small)
+            self.tracker.fresh() < CANDIDATES_MAX
         };
         let may_search =
             self.is_complete && has_room && (!self.consumers.is_empty() || self.catches_up || is_late);

@@ -266,11 +266,11 @@ impl Dispatcher {
             to: advance.to,
         };
         let mut named = Vec::from_iter(advances.iter().map(|advance| (of_group(advance), self.incarnation)));
-        let (Shared { raft, write_path, idle_floors, .. }, term) = (self.shared.clone(), self.term);
+        let (Shared { write_path, idle_floors, .. }, term) = (self.shared.clone(), self.term);
         self.advance = Some(Box::pin(async move {
             let outcomes = match idle_lag {
                 Some(_) => idle_floors.advance(term, named.remove(0)).await.map(|outcome| vec![outcome]),
-                None => propose(&raft, &write_path, term, named).await,
+                None => propose(&write_path, term, named).await,
             };
             (advances, outcomes)
         }));

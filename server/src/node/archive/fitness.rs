@@ -8,12 +8,11 @@ use crate::{
     config::Config,
     node::{
         StartError,
-        options::nats_source,
+        options::nats_options,
         ports::{addresses::bind_if_set, certificate_files},
         resources::descriptors::Descriptors,
         telemetry,
     },
-    relay,
 };
 
 /// When the first certificate in each file expires, by setting.
@@ -44,8 +43,8 @@ pub(super) async fn check_files(config: &Config) -> Result<(), String> {
     {
         files::read("a file of [nats],", file).await.map_err(|error| error.to_string())?;
     }
-    let Some(source) = nats_source(config) else { return Ok(()) };
-    relay::check_source(&source).await.map_err(|error| error.to_string())
+    let Some(nats) = nats_options(config) else { return Ok(()) };
+    nats.prepare().await.map(drop).map_err(|error| error.to_string())
 }
 
 /// Binds the addresses of a member, and frees them again.

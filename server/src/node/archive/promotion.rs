@@ -13,7 +13,7 @@ use tidemark_raft::{
     error::StartError,
     vfs::RealVfs,
 };
-use tidemark_state_machine::{command::FEATURE_LEVEL_SITES, seeded};
+use tidemark_state_machine::seeded;
 
 use super::{fitness, founders, refused};
 use crate::config::Config;
@@ -101,14 +101,9 @@ pub async fn promote(
         warnings.extend((!is_standby).then(|| format!("{unchecked}: run this where a standby runs")));
         if is_standby && file.is_none() {
             let level = tip.record().feature_level;
-            if level >= FEATURE_LEVEL_SITES {
-                return Err(refused(format!(
-                    "the standby in {dir} is still starting, or needs a release with feature level {level}: wait for its /readyz, or restart it with such a release"
-                )));
-            }
-            warnings.push(
-                "the standby runs an earlier release, which cannot be checked: see its /readyz".to_owned(),
-            );
+            return Err(refused(format!(
+                "the standby in {dir} is still starting, or needs a release with feature level {level}: wait for its /readyz, or restart it with such a release"
+            )));
         }
         check_standbys(&archive, &tip, config, file.as_ref()).await.map_err(|error| {
             with_last_resort(refused(format!(

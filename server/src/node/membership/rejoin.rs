@@ -16,9 +16,9 @@ use tidemark_raft::{
 };
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tonic::{Code, Response, transport::Server};
+use tonic::transport::Server;
 
-use super::{founders::Founders, join, moved_members::LatestCaller, removal};
+use super::{founders::Founders, join, moved_members::LatestCaller};
 use crate::{
     api::join::Admissions,
     config::{Address, Config},
@@ -94,10 +94,8 @@ async fn enter(
         moved_id: if has_moved { config.node_id() } else { 0 },
         ..join::request(config, own_address, newcomer.ticket())
     };
-    let nobody = Identity { cluster_id: origin, node_id: 0, store_id: newcomer.ticket() };
     loop {
-        let probes =
-            founders.values().map(|address| probe(address, certificates, nobody, config.feature_level()));
+        let probes = founders.values().map(|address| probe(address, certificates));
         let probed = join_all(probes).await;
         let probed = BTreeMap::from_iter(founders.keys().copied().zip(probed));
         let responses = probed.iter().map(|(id, response)| (*id, response.clone().ok())).collect();
@@ -131,7 +129,7 @@ async fn enter(
         }
         // The founders may have moved or been replaced. A caller never counts for founding, so ADR 040 holds.
         if let Some(address) = caller.take()
-            && let Ok(member) = probe(&address, certificates, nobody, config.feature_level()).await
+            && let Ok(member) = probe(&address, certificates).await
             && newcomer.may_join(&member)
             && let Some(joined) =
                 join::attempt(request.clone(), &address, certificates, newcomer.ticket()).await?
@@ -142,31 +140,8 @@ async fn enter(
     }
 }
 
-/// `nobody` has the cluster id of the configuration, this node's ticket, and the id of no member.
-async fn probe(
-    address: &Address,
-    certificates: Option<&Certificates>,
-    nobody: Identity,
-    feature_level: u32,
-) -> Result<ProbeResponse, ApiError> {
-    let probed = async {
-        match join::connect(address, certificates).await?.probe(ProbeRequest {}).await {
-            // An earlier release listens only once it is a member.
-            Err(status) if status.code() == Code::Unimplemented => Ok(ProbeResponse::default()),
-            response => response.map(Response::into_inner).map_err(ApiError::from),
-        }
-    };
-    let response = timeout(PROBE_TIMEOUT, probed).await.unwrap_or(Err(ApiError::DeadlineExceeded))?;
-    let expects_this_node = response.founders.iter().any(|ticket| ticket[..] == nobody.store_id);
-    if !response.origin.is_empty() || !response.ticket.is_empty() || expects_this_node {
-        return Ok(response);
-    }
-    // A member of an earlier release names no origin. But it compares the cluster's id before it says that a node is no member.
-    match join::confirm(address, certificates, nobody, feature_level).await {
-        Err(ApiError::MembersUnchanged { why }) if why.contains("another cluster") => {
-            Err(ApiError::MembersUnchanged { why: FOREIGN.to_owned() })
-        }
-        Err(error) if !removal::says_removed(&error) => Err(error),
-        Ok(_) | Err(_) => Ok(response),
-    }
+async fn probe(address: &Address, certificates: Option<&Certificates>) -> Result<ProbeResponse, ApiError> {
+    let probed =
+        async { Ok(join::connect(address, certificates).await?.probe(ProbeRequest {}).await?.into_inner()) };
+    timeout(PROBE_TIMEOUT, probed).await.unwrap_or(Err(ApiError::DeadlineExceeded))
 }

@@ -24,7 +24,7 @@ pub enum RestoreError {
     Memory,
     /// The engine could not be set up.
     #[error(transparent)]
-    Engine(#[from] StartError),
+    Engine(#[from] Box<StartError>),
     /// The backup cannot be used, or the directory not be written.
     #[error(transparent)]
     Backup(#[from] backup::RestoreError),
@@ -51,7 +51,7 @@ pub(in crate::node) fn target(config: &Config) -> Result<Target, RestoreError> {
     let Founders { cluster_id, members } = Founders::of(config, config.node_id());
     if !members.contains_key(&config.node_id()) {
         let why = "only initial members are restored; with cluster.rejoin, start this node empty after them";
-        return Err(StartError::Group(GroupError::Configuration(why.to_owned())).into());
+        return Err(Box::new(StartError::Group(GroupError::Configuration(why.to_owned()))).into());
     }
     Ok(Target {
         data_dir: config.data_dir.clone(),
@@ -59,7 +59,7 @@ pub(in crate::node) fn target(config: &Config) -> Result<Target, RestoreError> {
         cluster: cluster_id,
         group_id: RAFT_GROUP,
         members,
-        engine: engine(config)?,
+        engine: engine(config).map_err(Box::new)?,
         segment_bytes: segment_bytes(config),
     })
 }

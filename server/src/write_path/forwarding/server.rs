@@ -22,10 +22,8 @@ pub fn accept(
     let answers = requests.map(move |request| {
         let write_path = write_path.clone();
         let traffic = write_path.inner.raft.contacts().traffic();
-        let is_wanted = request.sender_id == 0
-            || sender
-                .get_or_insert_with(|| traffic.with(request.sender_id))
-                .admit_request(request.request_id);
+        let is_wanted =
+            sender.get_or_insert_with(|| traffic.with(request.sender_id)).admit_request(request.request_id);
         async move { Ok(answer(&write_path, request, is_wanted).await) }
     });
     answers.buffer_unordered(IN_FLIGHT).boxed()

@@ -107,7 +107,7 @@ impl Upload {
     }
 
     /// Whether callers should stop waiting, because uninterrupted heartbeats say that no byte arrives. The first check that finds
-    /// this only abandons the requests, so that the leader hears of that before their callers do. An earlier release reports nothing.
+    /// this only abandons the requests, so that the leader hears of that before their callers do.
     pub(super) fn check_standstill(&mut self) -> bool {
         let is_incomplete =
             |report: &Forwarded| self.awaited != Some(Awaited::Request(report.last_request_id));

@@ -1,5 +1,6 @@
 //! The sequencer's task: queues requests, assigns event ids and time under one leadership, and proposes ticks.
 
+mod baseline;
 mod completion;
 mod entries;
 mod quorum;
@@ -18,7 +19,7 @@ use tidemark_raft::{
 };
 use tidemark_state_machine::{
     Command, Outcome,
-    command::Tick,
+    command::{FEATURE_LEVEL_BASELINE, Tick},
     schedule::{self, TimeEffects},
     seeded,
 };
@@ -38,7 +39,6 @@ use super::{
 };
 use crate::write_path::{
     clock::{ActiveLeadership, LeaderClock, monitor},
-    level_gate,
     request::{SubmitError, WriteRequest},
     save_trace::Moments,
 };
@@ -56,12 +56,14 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(10);
 /// How often a new leader looks whether it has heard enough clocks.
 const CLOCKS_LOOK: Duration = Duration::from_millis(10);
 
-/// A leadership that does not stamp yet, because clocks of others are to be heard first.
+/// A leadership that does not stamp yet, because the clocks of others are to be heard first, or the state is below the baseline.
 #[derive(Clone, Copy)]
 struct PendingLeadership {
     term: u64,
     /// After this time it starts with the clocks that it has heard.
     until: Instant,
+    /// The feature level at which the previous leader wrote.
+    inherited_level: u32,
 }
 
 /// What a leadership stamps with.
@@ -296,7 +298,11 @@ impl SequencerTask {
                 if !stamps && self.beginning.is_none_or(|beginning| beginning.term != term) {
                     self.retire();
                     let until = Instant::now() + self.options.clock.patience;
-                    self.beginning = Some(PendingLeadership { term, until });
+                    let inherited_level = self.progress.borrow().feature_level;
+                    self.beginning = Some(PendingLeadership { term, until, inherited_level });
+                    if inherited_level < FEATURE_LEVEL_BASELINE {
+                        self.environment.executor.spawn(Box::pin(baseline::raise(self.raft.clone(), term)));
+                    }
                 }
             }
             Leadership::Preparing => self.retire(),
@@ -315,8 +321,12 @@ impl SequencerTask {
     }
 
     /// Begins to stamp as soon as the clocks of a majority say whether this node's own one is right, or that takes too long.
+    /// It never begins below the baseline.
     fn begin(&mut self) {
-        let Some(PendingLeadership { term, until }) = self.beginning else { return };
+        let Some(PendingLeadership { term, until, inherited_level }) = self.beginning else { return };
+        if self.progress.borrow().feature_level < FEATURE_LEVEL_BASELINE {
+            return;
+        }
         let (clocks, options) = (self.raft.clocks(), &self.options.clock);
         if !clocks.agree(options.offset_max_ms()) && Instant::now() < until {
             return;
@@ -346,7 +356,7 @@ impl SequencerTask {
         self.leading.send_replace(Some(ActiveLeadership {
             term,
             clock: clock.clone(),
-            began_with: progress,
+            began_with: Progress { feature_level: inherited_level, ..progress },
             may_remove,
         }));
         self.stamp = Some(Stamp { term, next_id, clock });
@@ -378,12 +388,6 @@ impl SequencerTask {
     }
 
     fn enqueue_append(&mut self, submission: QueuedSave) {
-        let agreed = self.progress.borrow().feature_level;
-        if let Some(needed) = level_gate::above(agreed, || submission.work.feature_level()) {
-            // Refuse it here: otherwise the whole entry that holds it would fail.
-            submission.answer(Err(self.member_outdated(needed)));
-            return;
-        }
         let (lane, place) = (submission.work.boundary.0, submission.attempt.place);
         // A save that keeps its place is judged here, and not again when its turn comes. Only saves that were admitted with
         // it are ahead of it in its boundary, and the events of other boundaries do not lengthen its tail.

@@ -3,14 +3,13 @@
 use tidemark_proto::record::{ArchiveProgress, ArchiveReport};
 use tidemark_state_machine::{
     catalog::archive::{self, ArchiveEvent, ArchiveRow, ArchiveState},
-    command::{CommitPositions, FEATURE_LEVEL_ARCHIVE},
+    command::CommitPositions,
 };
 
 use super::*;
 
 fn record(run: &mut Run, event: ArchiveEvent) -> ArchiveRow {
     let events = vec![event.to_event("label".into(), Bytes::new())];
-    assert_eq!(run.admin_request(events.clone()).feature_level(), FEATURE_LEVEL_ARCHIVE);
     run.write(events).expect("it is an event of the catalog");
     archive::read(&*run.replica.snapshot()).expect("readable")
 }
@@ -26,7 +25,6 @@ fn report(run: &mut Run, fence: &Fence, token: u64, index: u64) -> Option<u64> {
         Some(Box::new(ArchiveProgress { fence: Some(fence.to_record()), token, report, wanted_index: 0 }));
     let command =
         Command::CommitPositions(CommitPositions { time_ms: run.time_ms, commits: Vec::new(), archive });
-    assert_eq!(command.feature_level(), FEATURE_LEVEL_ARCHIVE);
     run.apply(&command);
     archive::read(&*run.replica.snapshot()).expect("readable").report.map(|report| report.index)
 }

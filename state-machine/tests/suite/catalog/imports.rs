@@ -140,12 +140,3 @@ fn no_schedule_or_expiry_row_is_put_before_the_clock() {
     let counted = counters(&*run.replica.snapshot(), BoundaryHash::of("orders")).expect("readable");
     assert_eq!((counted.events, counted.scheduled), (2, 0));
 }
-
-#[test]
-fn an_event_with_the_id_zero_needs_its_feature_level() {
-    let level = |number| {
-        let (boundary, rows) = (BoundaryHash::of("orders"), vec![row("orders", 2, number, None)]);
-        ImportRows { time_ms: 0, boundary, incarnation: id(1), last_event_id: id(1), rows }.feature_level()
-    };
-    assert_eq!((level(0), level(1)), (18, 9));
-}

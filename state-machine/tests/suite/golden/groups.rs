@@ -4,8 +4,8 @@ use tidemark_state_machine::{
     CreateGroupOutcome, DeleteGroupOutcome, FloorOutcome, GroupDefinition, GroupLife, GroupSettled,
     ParkedOutcome,
     command::{
-        AdvanceFloors, CreateGroup, DeleteGroup, FloorAdvance, GroupSettlements, ParkedRange, RemoveSettled,
-        Settle, Settlement, Verdict,
+        AdvanceFloors, CreateGroup, DeleteGroup, FloorAdvance, GroupSettlements, ParkedRange, Settle,
+        Settlement, Trim, Verdict,
     },
     consumer_group::{self, SettledRange},
 };
@@ -39,12 +39,7 @@ pub fn run(replica: &mut Replica, case: &mut TestCase) -> String {
         "remove-settled" => {
             let (boundary, time_ms) = (named(replica, case), number(case, "time"));
             let incarnation = boundary.incarnation;
-            Command::RemoveSettled(RemoveSettled {
-                time_ms,
-                boundary: boundary.hash(),
-                incarnation,
-                step: None,
-            })
+            Command::RemoveSettled(Trim { time_ms, boundary: boundary.hash(), incarnation, step: None })
         }
         "group" => return describe_group(replica, case),
         other => panic!("no directive {other}"),

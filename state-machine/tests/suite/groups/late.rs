@@ -1,7 +1,7 @@
 //! Commands that come late: after their boundary was imported again, or after their event was parked.
 
 use tidemark_state_machine::{
-    command::{ChangeGroups, FEATURE_LEVEL_INCARNATIONS, GroupChange},
+    command::{ChangeGroups, GroupChange},
     consumer_group::Unfinished,
 };
 
@@ -34,7 +34,6 @@ pub fn check_incarnations() {
         assert_eq!(rows(&run), before, "another incarnation was changed by {change:?}");
         run.apply(&within(vec![id(1)]));
         assert_ne!(rows(&run), before, "{change:?} did nothing");
-        assert_eq!(within(vec![id(1)]).feature_level(), FEATURE_LEVEL_INCARNATIONS);
         assert!(Command::decode(within(Vec::new()).encode(0), 0).is_err());
     }
 }

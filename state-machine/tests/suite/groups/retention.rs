@@ -99,7 +99,7 @@ fn a_boundary_that_keeps_everything_loses_nothing_and_neither_does_another_life(
         let events = run.append(10, None);
         run.advance(&group, None, events[9]);
         let (time_ms, incarnation) = (run.time_ms, id(incarnation));
-        let remove = RemoveSettled { time_ms, boundary: orders(), incarnation, step: None };
+        let remove = Trim { time_ms, boundary: orders(), incarnation, step: None };
         assert_eq!(run.apply(&Command::RemoveSettled(remove)), Outcome::RemoveSettled(expected));
         assert_eq!(count(&run), 10);
     }

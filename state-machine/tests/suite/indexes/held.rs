@@ -2,7 +2,7 @@
 
 use tidemark_state_machine::{
     audit::{Lost, first_lost},
-    command::{FEATURE_LEVEL_HELD_EVENTS, FEATURE_LEVEL_NAMES, RaiseFeatureLevel},
+    command::{FEATURE_LEVEL_NAMES, RaiseFeatureLevel},
     index::definition::HELD_BYTES_MAX,
 };
 use tidemark_storage::{Batch, Durability};
@@ -75,7 +75,6 @@ fn it_answers_a_request_for_a_plain_index_but_not_the_other_way_round() {
     let Outcome::CreateIndex(CreateIndexOutcome::AlreadyExists(found)) = again else { panic!("{again:?}") };
     assert!(found.definition.holds_events);
     let upgrade = creation(&run, holding("plain"));
-    assert_eq!(upgrade.feature_level(), FEATURE_LEVEL_HELD_EVENTS);
     assert_eq!(
         run.apply(&upgrade),
         Outcome::CreateIndex(CreateIndexOutcome::Rejected(IndexRejection::IndexExists))

@@ -96,7 +96,7 @@ struct History {
 impl History {
     fn new() -> Self {
         let mut run = Run::new(RetentionPolicy::default());
-        run.apply(&Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL_APPLICATIONS }));
+        run.apply(&Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL_PREVIEWS }));
         Self { run, groups: BTreeMap::new(), subscriber: None }
     }
 

@@ -56,7 +56,10 @@ impl<'r> Location<'r> {
     ) -> Self {
         let members =
             Vec::from_iter(site.nodes().nodes.keys().map(|id| format!("{id}=127.0.0.1:74{id}1"))).join(",");
-        let flags = [("id_token", name), ("node_id", "1"), ("initial_members", &members)];
+        // Above the baseline in a build for tests, so that a standby can lack the level.
+        let level = tidemark_state_machine::command::FEATURE_LEVEL_MAX.to_string();
+        let flags =
+            [("id_token", name), ("node_id", "1"), ("initial_members", &members), ("feature_level", &level)];
         let flags = flags.map(|(key, value)| (format!("cluster.{key}"), value.to_owned())).into();
         let config =
             Config::load(&Sources { flags, ..Sources::default() }).expect("the settings are valid").config;

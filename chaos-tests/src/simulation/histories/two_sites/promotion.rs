@@ -7,7 +7,7 @@ use tidemark_node::{
     config::Config,
     node::archive::{Promoted, Promotion, promote},
 };
-use tidemark_state_machine::command::FEATURE_LEVEL_ARCHIVE;
+use tidemark_state_machine::command::{FEATURE_LEVEL_BASELINE, FEATURE_LEVEL_MAX};
 use tokio::time::sleep;
 
 use super::{
@@ -59,7 +59,7 @@ impl TwoSites<'_> {
             4 => {
                 self.other.stop_standbys().await;
                 self.other.remark("is held at an old feature level");
-                self.other.config.cluster.feature_level = Some(FEATURE_LEVEL_ARCHIVE.into());
+                self.other.config.cluster.feature_level = Some(FEATURE_LEVEL_BASELINE.into());
             }
             5 | 6 => self.rotate_key(&self.other),
             _ => {}
@@ -98,7 +98,8 @@ impl TwoSites<'_> {
             }
             self.bucket.lock().repair();
             self.share_keys();
-            if self.other.config.cluster.feature_level.take().is_some() {
+            if self.other.config.feature_level() < FEATURE_LEVEL_MAX {
+                self.other.config.cluster.feature_level = Some(FEATURE_LEVEL_MAX.into());
                 self.other.stop_standbys().await;
                 self.other.start_standbys();
             }

@@ -4,7 +4,7 @@ use tidemark_state_machine::{
     AppendRejection, Fence, GroupDefinition, GroupLife, Holder, IndexDefinition, IndexField, LeaseName,
     PositionReader, ValueType,
     catalog::{BoundaryLife, CatalogEvent},
-    command::{AdvanceFloors, GiveNodeIds, PositionCommit, RemoveSettled, ScheduledEvent, Settle},
+    command::{AdvanceFloors, GiveNodeIds, PositionCommit, ScheduledEvent, Settle, Trim},
 };
 use tidemark_storage::{EventId, Position};
 
@@ -141,7 +141,7 @@ fn what_only_a_leader_proposes_is_neither_sent_nor_accepted() {
             term: 1,
             advance: AdvanceFloors { time_ms: 0, advances: Vec::new() },
         }),
-        UnstampedCommand::Group(GroupRequest::RemoveSettled(RemoveSettled {
+        UnstampedCommand::Group(GroupRequest::RemoveSettled(Trim {
             time_ms: 0,
             boundary: BOUNDARY,
             incarnation: id(3),

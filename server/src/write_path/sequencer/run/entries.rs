@@ -10,13 +10,12 @@ use tidemark_proto::{text::health::replication, v1::Replication};
 use tidemark_raft::{Handle, Progress};
 use tidemark_state_machine::{
     CheckedHistory, Command,
-    command::{AppendRequest, FireOrDrop, ProposedBatch, feature_level},
+    command::{AppendRequest, FEATURE_LEVEL_BASELINE, FireOrDrop, ProposedBatch},
 };
 use tokio::time::Instant;
 
 use super::{CompletedEntry, EntryInFlight, ProposeError, SequencerTask, Stamp};
 use crate::write_path::{
-    level_gate,
     request::SubmitError,
     sequencer::{QueuedSave, TAIL_EVENTS_MAX, UnstampedCommand, feature_levels},
 };
@@ -160,12 +159,14 @@ impl SequencerTask {
             self.stats.queue_seconds.observe(oldest.elapsed().as_secs_f64());
         }
         let time_ms = stamp.time_ms();
-        let agreed = self.progress.borrow().feature_level;
-        let feature_level = level_gate::above(agreed, || feature_level(&requests)).unwrap_or(agreed);
         let batch =
             Arc::new(ProposedBatch::new(time_ms, stamp.take_ids(events), requests, self.raft.group_id()));
         self.raft.remember(&batch);
-        let entry = Entry { feature_level, encoded: batch.encoded().clone(), batch: Some(batch) };
+        let entry = Entry {
+            feature_level: FEATURE_LEVEL_BASELINE,
+            encoded: batch.encoded().clone(),
+            batch: Some(batch),
+        };
         Some((entry, EntryInFlight::Appends(submissions)))
     }
 
@@ -211,7 +212,7 @@ impl SequencerTask {
     }
 
     /// The member that could not apply a command of the level `needed`.
-    pub(super) fn member_outdated(&self, needed: u32) -> SubmitError {
+    fn member_outdated(&self, needed: u32) -> SubmitError {
         let (node_id, level) = feature_levels::outdated(&self.raft, needed);
         SubmitError::MemberOutdated { node_id, level, needed }
     }

@@ -34,6 +34,7 @@ async fn what_consensus_does_not_take_is_not_tried_without_a_pause() {
     let listen = Address::new("127.0.0.1", 0);
     let node = Node::start(Config { engine: Engine::Memory, listen, ..Config::default() }).await;
     let node = node.expect("it starts");
+    node.recovered().await;
     let (raft, environment) = node.api().raft_and_environment();
     let leads = |leadership: &Leadership| matches!(leadership, Leadership::Ready { .. });
     let leading = *raft.leadership().wait_for(leads).await.expect("consensus runs");

@@ -40,7 +40,7 @@ impl History {
     }
 
     fn preview(&self, request: Request) -> Request {
-        Request { id: new_id(request.until_ms, 7, Some(&self.plan(&request).report.reach)), ..request }
+        Request { id: new_id(request.until_ms, 7, &self.plan(&request).report.reach), ..request }
     }
 
     fn confirms(&self, request: &Request, has_begun: bool) -> bool {
