@@ -29,7 +29,6 @@ validation:
 not_in_nav: |
   /adr/0*
   /repository/
-  /operations/upgrading-development-builds.md
 
 nav:
   - Manual: README.md
