@@ -2529,9 +2529,10 @@ type ReadState struct {
 	Incarnation *uint64 `protobuf:"varint,8,opt,name=incarnation,proto3,oneof" json:"incarnation,omitempty"`
 	// Changes when an erasure changes events of the boundary.
 	ErasedId *uint64 `protobuf:"varint,9,opt,name=erased_id,json=erasedId,proto3,oneof" json:"erased_id,omitempty"`
-	// Changes with the cluster's identity, as after a restore.
+	// Changes with the cluster's identity, as after a restore. Absent until the node has the nonce of its cluster: keep no such state
+	// from that read.
 	ClusterDigest *uint64 `protobuf:"varint,10,opt,name=cluster_digest,json=clusterDigest,proto3,oneof" json:"cluster_digest,omitempty"`
-	// An opaque value for `Basis`.
+	// An opaque value for `Basis`. Absent as long as `cluster_digest` is.
 	ViewToken     *uint64 `protobuf:"varint,11,opt,name=view_token,json=viewToken,proto3,oneof" json:"view_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

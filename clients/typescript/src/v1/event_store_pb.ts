@@ -1442,14 +1442,15 @@ export type ReadState = Message<"tidemark.v1.ReadState"> & {
   erasedId?: bigint | undefined;
 
   /**
-   * Changes with the cluster's identity, as after a restore.
+   * Changes with the cluster's identity, as after a restore. Absent until the node has the nonce of its cluster: keep no such state
+   * from that read.
    *
    * @generated from field: optional uint64 cluster_digest = 10;
    */
   clusterDigest?: bigint | undefined;
 
   /**
-   * An opaque value for `Basis`.
+   * An opaque value for `Basis`. Absent as long as `cluster_digest` is.
    *
    * @generated from field: optional uint64 view_token = 11;
    */
