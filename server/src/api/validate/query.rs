@@ -148,9 +148,7 @@ fn invalid(path: impl Display, query: &Query, error: &QueryError) -> ApiError {
 
 /// Lets an error about `criteria` name the `field` of their text: the client has sent no criteria.
 fn of_text(error: ApiError, criteria: &str, field: &str) -> ApiError {
-    renamed(error, |name: &str| {
-        name.split_once(criteria).map_or_else(|| name.to_owned(), |(limit, _)| format!("{limit}{field}"))
-    })
+    renamed(error, |path: &str| if path.starts_with(criteria) { field } else { path }.to_owned())
 }
 
 /// Each criterion of `request` as a query of its own, in the order given.
