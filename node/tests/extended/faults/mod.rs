@@ -310,6 +310,8 @@ const SAVERS: usize = 64;
 /// Clients that save one event after the other; it knows the longest time that one of them took.
 struct Load {
     saved: Arc<AtomicU64>,
+    /// The clients wait while so many are saved.
+    limit: Arc<AtomicU64>,
     longest_ms: Arc<AtomicU64>,
     stop: Arc<AtomicBool>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
@@ -318,13 +320,17 @@ struct Load {
 impl Load {
     fn start(client: &Client) -> Self {
         let (begun, saved, longest_ms) = (Arc::<AtomicU64>::default(), Arc::default(), Arc::default());
-        let stop = Arc::<AtomicBool>::default();
+        let (stop, limit) = (Arc::<AtomicBool>::default(), Arc::new(AtomicU64::new(u64::MAX)));
         let saver = |_| {
             let (client, begun, saved) = (client.clone(), Arc::clone(&begun), Arc::clone(&saved));
-            let (longest_ms, stop) = (Arc::clone(&longest_ms), Arc::clone(&stop));
+            let (longest_ms, stop, limit) = (Arc::clone(&longest_ms), Arc::clone(&stop), Arc::clone(&limit));
             tokio::spawn(async move {
                 let filling = "x".repeat(2_000);
                 while !stop.load(SeqCst) {
+                    if AtomicU64::load(&saved, SeqCst) >= limit.load(SeqCst) {
+                        tokio::time::sleep(Duration::from_millis(10)).await;
+                        continue;
+                    }
                     let (number, began) = (AtomicU64::fetch_add(&begun, 1, SeqCst), Instant::now());
                     let more = EventToSave::new("Filling", format!(r#"{{"filling":"{filling}"}}"#));
                     client.save(order(number).event(more)).await.expect("the cluster goes on");
@@ -335,7 +341,12 @@ impl Load {
             })
         };
         let tasks = (0..SAVERS).map(saver).collect();
-        Self { saved, longest_ms, stop, tasks }
+        Self { saved, limit, longest_ms, stop, tasks }
+    }
+
+    /// Lets about so many more saves through. Without a limit, the load would fill all disks while a slow machine restarts a node.
+    fn allow(&self, saves: u64) {
+        self.limit.store(self.saved.load(SeqCst).saturating_add(saves), SeqCst);
     }
 
     /// The longest time since the last call.
@@ -376,6 +387,7 @@ async fn disks_fill(engine: &str) {
     for (part, victim) in [("a follower", leader % 3 + 1), ("the leader", leader)] {
         let ballast = directory.path().join(format!("node-{victim}/ballast"));
         load.longest();
+        load.allow(u64::MAX);
         fill(&ballast);
         let (code, log) = end_of(&mut cluster, victim).await;
         assert_eq!(code, Some(4), "{engine}, {part}: {log}");
@@ -385,6 +397,7 @@ async fn disks_fill(engine: &str) {
         assert!(!log.contains("handing leadership over"), "{engine}, {part}: {log}");
         // The pause ends with the first save after it.
         let before = load.saved.load(SeqCst);
+        load.allow(1_000);
         while load.saved.load(SeqCst) < before + 10 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -399,6 +412,7 @@ async fn disks_fill(engine: &str) {
         std::fs::remove_file(&ballast).expect("removed");
         cluster.start(victim).expect("it starts");
         cluster.wait_ready(victim, PATIENCE).await.expect("it goes on");
+        load.allow(1_000);
         let compared = all.compare_replicas(PATIENCE).await.expect("all replicas answer");
         assert!(compared.equal, "{engine}, {part}: {compared:?}");
     }
