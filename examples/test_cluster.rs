@@ -1,6 +1,12 @@
 //! The cluster of the examples' tests.
 
-use std::{collections::BTreeMap, path::Path, process::Command, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    process::Command,
+    sync::atomic::{AtomicU16, Ordering},
+    time::Duration,
+};
 
 use tidemark_client::{Client, Options};
 use tidemark_node::{
@@ -10,9 +16,13 @@ use tidemark_node::{
 
 /// Starts three nodes in this process, on a loopback address that follows from its id.
 pub async fn start(dir: &Path) -> (Vec<Node>, Client) {
+    // The tests of one process run side by side, so each cluster has ports of its own.
+    static CLUSTERS: AtomicU16 = AtomicU16::new(0);
+    let offset = 10 * CLUSTERS.fetch_add(1, Ordering::Relaxed);
     let process = std::process::id();
     let host = format!("127.{}.{}.251", 1 + (process >> 8) % 250, process % 256);
-    let address = |base: u16, id: u64| Address::new(&host, base + u16::try_from(id).expect("few nodes"));
+    let address =
+        |base: u16, id: u64| Address::new(&host, base + offset + u16::try_from(id).expect("few nodes"));
     let members: BTreeMap<u64, Address> = (1..=3).map(|id| (id, address(7_500, id))).collect();
     let mut nodes = Vec::new();
     for id in 1..=3 {

@@ -158,7 +158,8 @@ class Programs:
     def check_rust(self) -> None:
         self.cargo("build", "--example=courses", "--example=flights", "--example=guides")
         self.expect(str(RUST_EXAMPLES / "courses"), "Pottery has 0 free seats")
-        self.cargo("test", "--test=ledger", "--test=deadlines")
+        # The clusters of one process have the same ports in f54ab516.
+        self.cargo("test", "--test=ledger", "--test=deadlines", "--", "--test-threads=1")
         self.cargo("test", "--test=integration", "--", "readme::", "visits_are_kept", "three_nodes_go_on")
 
     def check_python(self) -> None:
