@@ -159,7 +159,7 @@ mod seeded_faults {
 
     #[test]
     fn a_replaced_site_that_serves_in_doubt_acknowledges_writes() {
-        caught_by(run_on_two_sites, 19, SeededFault::ServesInDoubt, "replaced_site_stops");
+        caught_by(run_on_two_sites, 23, SeededFault::ServesInDoubt, "replaced_site_stops");
     }
 
     #[test]

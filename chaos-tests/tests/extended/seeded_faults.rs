@@ -81,7 +81,7 @@ fn a_frontier_that_is_one_event_ahead_hides_that_event() {
 
 #[test]
 fn a_remembered_read_of_another_position_lets_contexts_change() {
-    caught(11, &["read-of-any-position"], &["contexts_held"]);
+    caught(14, &["read-of-any-position"], &["contexts_held"]);
 }
 
 #[test]
@@ -344,7 +344,7 @@ fn a_scrub_that_keeps_a_segment_leaves_old_entries() {
 
 #[test]
 fn a_scrub_that_skips_its_replay_loses_entries() {
-    caught(13, &["scrub-skips-replay"], &["replicas_equal"]);
+    caught(22, &["scrub-skips-replay"], &["replicas_equal"]);
 }
 
 #[test]
@@ -398,10 +398,10 @@ fn a_restore_that_skips_a_record_has_another_digest() {
 
 #[test]
 fn a_flush_that_trusts_the_writer_vouches_for_a_missing_object() {
-    caught_by(archive, 3, &["flush-trusts-writer"], &["restorable_restores"]);
+    caught_by(archive, 6, &["flush-trusts-writer"], &["restorable_restores"]);
 }
 
 #[test]
 fn a_repair_that_reuses_parts_inherits_their_damage() {
-    caught_by(archive, 6, &["repair-reuses-parts"], &["restorable_restores"]);
+    caught_by(archive, 10, &["repair-reuses-parts"], &["restorable_restores"]);
 }
