@@ -76,6 +76,7 @@ mod tests {
                 node_id,
                 peer_address: format!("db{node_id}:7401"),
                 voter: true,
+                feature_level: tidemark_proto::FEATURE_LEVEL_BASELINE,
                 reachable: node_id > silent,
                 nats_problem: "refused".to_owned(),
                 ..MemberInfo::default()
