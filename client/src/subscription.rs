@@ -86,7 +86,7 @@ pub enum Received {
 ///     match orders.next().await? {
 ///         Received::Event(order) => println!("{:?}", order.data),
 ///         Received::CaughtUp { .. } => println!("that is all so far"),
-///         Received::Heartbeat { .. } => {}
+///         _ => {}
 ///     }
 /// }
 /// # }
