@@ -64,7 +64,7 @@ impl UnknownOutcome {
     ///
     /// # Errors
     /// As [`Client::try_save`]. If the client has moved to another cluster, nothing is sent, and the error is
-    /// [`ApiError::other_cluster`](crate::ApiError::other_cluster).
+    /// [`ApiError::OtherCluster`](crate::ApiError::OtherCluster).
     pub async fn retry(&self) -> Result<v1::WriteResult, SaveError> {
         self.client.topology().preferred().pin().check_continues(&self.sent_to).map_err(Error::Api)?;
         let mut request = self.request.clone();

@@ -9,7 +9,7 @@ use crate::{
     retention,
 };
 
-/// The events that a [`RemoveSettled`](crate::command::RemoveSettled) removes, as a range of their physical keys; nothing
+/// The events that a [`Trim`](crate::command::Trim) without a step removes, as a range of their physical keys; nothing
 /// if there can be none. The range may be without events.
 ///
 /// They are the first ones of the boundary: up to the smallest floor, to the first event that waits for a group or is
