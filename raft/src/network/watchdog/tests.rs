@@ -82,9 +82,6 @@ async fn a_new_connection_for_heartbeats_replaces_a_stalled_one_for_appends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_upload_to_an_earlier_release_gets_a_minute() {}
-
-#[tokio::test(start_paused = true)]
 async fn a_connection_for_heartbeats_ends_after_one_unanswered_ping() {
     let (mut connection, _far) = watched(Dialled::new(Lane::Control, Arc::default(), KEEP_ALIVE));
     assert_eq!(seconds_until_end(&mut connection).await, Some(4));
